@@ -70,6 +70,12 @@ func (b *batch) reset() (freed bool) {
 // unfinished reports whether a command has not started.
 func (b *batch) unfinished() bool { return b.next < len(b.entries) }
 
+// peek returns the next command without starting it.
+func (b *batch) peek() *batchEntry { return &b.entries[b.next] }
+
+// seek makes the command at index i the next one, to skip commands or to run them again.
+func (b *batch) seek(i int) { b.next = i }
+
 // advance returns the next command, which counts as started from now on.
 func (b *batch) advance() *batchEntry {
 	b.next++

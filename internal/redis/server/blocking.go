@@ -114,7 +114,8 @@ func (b *blocker) finish(err error) (over bool) {
 	switch {
 	case errors.Is(err, errBlockTimeout) && e.cmd.Name == "repld.once":
 		// Another connection may have waited with the same id, and taken an element.
-		e.timedOut, s.batch.next, s.submission.evaluated = true, 0, false
+		e.timedOut, s.submission.evaluated = true, false
+		s.batch.seek(0)
 		s.call.InvalidateStatus()
 		return true
 	case errors.Is(err, errBlockTimeout):
@@ -126,7 +127,8 @@ func (b *blocker) finish(err error) (over bool) {
 			b.answer(e, b.writeTimeoutReply)
 		} else {
 			// The next Step runs it again, or forwards it to the new active.
-			e.args, s.batch.next, s.submission.evaluated = shorter, 0, false
+			e.args, s.submission.evaluated = shorter, false
+			s.batch.seek(0)
 			s.call.InvalidateStatus()
 			return true
 		}

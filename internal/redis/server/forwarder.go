@@ -62,21 +62,20 @@ func (f *forwarder) run(ctx context.Context) {
 	defer f.retry.Done()
 	s.mode, s.miss = modeView, nil
 	s.clock.read()
-	first := &s.batch.entries[s.batch.next]
+	first := s.batch.peek()
 	mayBlock := s.batch.mayBlockOnKey() || (first.cmd != nil && first.cmd.IsWait())
 	if mayBlock && f.wait == nil && f.runsOnActive(first) {
 		f.beginBlocking()
 	}
 	defer f.endBlocking()
 	for f.inFlight.Load() != nil || s.mayRunNext() {
-		e, end := &s.batch.entries[s.batch.next], len(s.batch.entries)
+		end := len(s.batch.entries)
 		switch {
 		case f.inFlight.Load() != nil: // the client's rights may have changed since
-		case f.runsOnActive(e):
+		case f.runsOnActive(s.batch.peek()):
 			end = f.requestEnd()
 		default:
-			s.batch.next++
-			f.runLocal(e)
+			f.runLocal(s.batch.advance())
 			continue
 		}
 		if here := f.forwardCommands(ctx, end); here {
@@ -107,7 +106,7 @@ func (f *forwarder) runsOnActive(e *batchEntry) bool {
 // request.
 func (f *forwarder) requestEnd() int {
 	s := f.s
-	first := &s.batch.entries[s.batch.next]
+	first := s.batch.peek()
 	saves, publishes := false, false
 	end := len(s.batch.entries)
 	if f.maxCommands > 0 {
@@ -173,8 +172,8 @@ func (f *forwarder) refuseRest(end int, last *resp.Error) {
 // failCommands answers the commands up to end with one error for writes and one for reads.
 func (f *forwarder) failCommands(end int, write, read string) {
 	s := f.s
-	for ; s.batch.next < end; s.batch.next++ {
-		e := &s.batch.entries[s.batch.next]
+	for ; s.batch.next < end; s.batch.advance() {
+		e := s.batch.peek()
 		text := read
 		if e.cmd.Has(commands.Write|commands.NoRetry) || e.cmd.Name == "exec" {
 			text = write

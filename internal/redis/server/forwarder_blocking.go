@@ -37,7 +37,7 @@ func (f *forwarder) answerIfInterrupted() bool {
 	if f.wait == nil {
 		return false
 	}
-	e := &s.batch.entries[s.batch.next]
+	e := s.batch.peek()
 	switch why := f.wait.ended(); {
 	case why == nil, why == backend.ErrWaitCanceled && !f.tried && !f.hasEffects(e):
 		return false
@@ -50,7 +50,7 @@ func (f *forwarder) answerIfInterrupted() bool {
 	default:
 		s.end.Record(ending.Abandoned)
 	}
-	s.batch.next++
+	s.batch.advance()
 	return true
 }
 
@@ -76,10 +76,10 @@ func (f *forwarder) prepareBlockingRetry(
 	if f.answerIfInterrupted() {
 		return
 	}
-	e := &s.batch.entries[s.batch.next]
+	e := s.batch.peek()
 	if _, ids := lastIDArgs(e); f.sent && len(ids) > 0 {
 		// The next active would resolve "$" again, and skip the entries added meanwhile.
-		s.batch.next++
+		s.batch.advance()
 		s.end.Record(ending.Abandoned)
 		return
 	}
@@ -87,7 +87,7 @@ func (f *forwarder) prepareBlockingRetry(
 	e.args, over = s.blocker.reduceTimeout(e, time.Since(began))
 	if over && (refused || e.overdue || !f.hasEffects(e)) {
 		f.answer(e, s.out.NullArray)
-		s.batch.next++
+		s.batch.advance()
 		return
 	}
 	e.overdue = over
@@ -125,7 +125,7 @@ func lastIDArgs(e *batchEntry) (keys []string, ids []int) {
 // are. It fails only if l has failed.
 func (f *forwarder) resolveLastIDs(ctx context.Context, l *forward.Link) error {
 	s := f.s
-	e := &s.batch.entries[s.batch.next]
+	e := s.batch.peek()
 	keys, ids := lastIDArgs(e)
 	if len(keys) == 0 {
 		return nil

@@ -64,7 +64,7 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 	if f.wait != nil && f.inFlight.Load() != nil {
 		d.began = f.sentAt
 	}
-	for f.maySend(&d) {
+	for f.admitOrGiveUp(&d) {
 		a := attempt{rolesChanged: s.srv.active.Changed()}
 		if f.inFlight.Load() == nil && s.srv.active.Active() {
 			return true
@@ -76,9 +76,9 @@ func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 	return false
 }
 
-// maySend reports whether the commands of d may still go to the active. If their client has left
-// or lost its rights, it answers them or ends the connection.
-func (f *forwarder) maySend(d *delivery) bool {
+// admitOrGiveUp waits for the user lease, and reports whether the commands of d may still go to the
+// active. If their client has left or lost its rights, it answers them or ends the connection.
+func (f *forwarder) admitOrGiveUp(d *delivery) bool {
 	s := f.s
 	switch {
 	case f.inFlight.Load() != nil: // they were sent, and their answer must be read in any case
@@ -132,9 +132,8 @@ func (f *forwarder) makeAttempt(ctx context.Context, d *delivery, a *attempt) (d
 func (f *forwarder) prepareRetry(ctx context.Context, d *delivery, a attempt) bool {
 	s := f.s
 	f.tried = true
-	if e := &s.batch.entries[s.batch.next]; e.cmd.Name == "exec" && f.links.WatchLost() {
-		s.batch.next++
-		f.abortExec(e) // no part of the transaction was executed
+	if s.batch.peek().cmd.Name == "exec" && f.links.WatchLost() {
+		f.abortExec(s.batch.advance()) // no part of the transaction was executed
 		return false
 	}
 	if a.link != nil && s.batch.mayBlockOnKey() {
@@ -210,7 +209,7 @@ func (f *forwarder) try(ctx context.Context, l *forward.Link, d *delivery) (refu
 		f.links.CloseFailedLink(ctx)
 		return nil, false
 	}
-	if !f.maySend(d) { // opening the link took time
+	if !f.admitOrGiveUp(d) { // opening the link took time
 		f.links.Release()
 		return nil, true
 	}

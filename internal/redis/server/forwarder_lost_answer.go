@@ -111,7 +111,7 @@ func (f *forwarder) answerUnknown(end int, why error) {
 	s.srv.stats.Unknown.Add(1)
 	s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", why)
 	if s.batch.mayBlockOnKey() {
-		s.batch.next = end
+		s.batch.seek(end)
 		s.end.Record(ending.Unanswered)
 		return
 	}

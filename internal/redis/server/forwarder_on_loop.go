@@ -103,7 +103,7 @@ func (f *forwarder) queueOnLoop() {
 	s := f.s
 	s.mode, s.miss = modeView, nil
 	s.clock.read()
-	for s.mayRunNext() && s.batch.entries[s.batch.next].cmd.Name != "exec" {
+	for s.mayRunNext() && s.batch.peek().cmd.Name != "exec" {
 		s.runCommand(s.batch.advance())
 		if !s.tx.open {
 			break

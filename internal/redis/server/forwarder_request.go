@@ -84,7 +84,7 @@ func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err 
 	}()
 	lengths := head.Lengths
 	for s.batch.next < end {
-		n := f.wireCommandCount(&s.batch.entries[s.batch.next])
+		n := f.wireCommandCount(s.batch.peek())
 		if n > len(lengths) {
 			break
 		}
@@ -167,13 +167,13 @@ func (f *forwarder) wireCommandCount(e *batchEntry) int {
 // relayReply answers the next command with the active's reply.
 func (f *forwarder) relayReply(reply []byte) {
 	s := f.s
-	e := &s.batch.entries[s.batch.next]
+	e := s.batch.peek()
 	if f.waitWasCutShort(e, reply) {
 		f.tried = true
 		f.answerIfInterrupted()
 		return
 	}
-	s.batch.next++
+	s.batch.advance()
 	f.countForwardedRead(e)
 	if e.cmd.Name == "exec" {
 		f.relayExecReply(e, reply)

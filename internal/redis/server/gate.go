@@ -110,7 +110,7 @@ func (s *Session) answerAtGate() conn.State {
 		if missing, _ := s.router.missingDestination(); missing != accepted {
 			// Only a refusal of the request makes the standby block its client's writes (R17).
 			s.refused = backend.Errorf("TRYAGAIN", "%s", g.Message)
-			s.batch.next = len(s.batch.entries)
+			s.batch.seek(len(s.batch.entries))
 		}
 	}
 	for s.mayRunNext() {

@@ -210,7 +210,7 @@ func (m *sessionMemory) await() {
 	case !s.batch.unfinished():
 		m.refuseRequest()
 	default:
-		s.batch.entries[s.batch.next].memoryDenied = true
+		s.batch.peek().memoryDenied = true
 	}
 }
 

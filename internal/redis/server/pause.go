@@ -23,9 +23,8 @@ func (s *Session) isPaused() bool {
 	if !on {
 		return false
 	}
-	for i := range s.batch.entries[s.batch.next:] {
-		cmd := s.batch.entries[s.batch.next+i].cmd
-		if cmd != nil && (cmd.Full == "client|unpause" || cmd.Full == "client|pause") {
+	for _, e := range s.batch.entries[s.batch.next:] {
+		if e.cmd != nil && (e.cmd.Full == "client|unpause" || e.cmd.Full == "client|pause") {
 			return false
 		}
 	}

@@ -45,7 +45,7 @@ func (s *Session) restartCommand(why error) {
 	if e.cmd.Name == "exec" {
 		s.tx.open = true
 	}
-	s.batch.next--
+	s.batch.seek(s.batch.next - 1)
 	s.batch.deferRest()
 }
 

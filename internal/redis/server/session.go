@@ -302,8 +302,8 @@ func (s *Session) runAlone(ctx context.Context) {
 	defer func() { s.call.ctx = nil }()
 	s.mode = modeView
 	s.clock.read()
-	s.batch.next = 1
-	s.runCommand(&s.batch.entries[0])
+	s.batch.seek(0)
+	s.runCommand(s.batch.advance())
 	if s.streamed == nil {
 		s.finishBatch()
 	}
@@ -414,7 +414,7 @@ func (s *Session) finishBatch() {
 		s.published.send()
 	}
 	s.call.statusValid = false
-	s.batch.next = len(s.batch.entries)
+	s.batch.seek(len(s.batch.entries))
 	s.submission.current = nil
 	s.memory.settle()
 	s.recordActivity()

@@ -139,7 +139,7 @@ func (sub *submission) rewriteReplies(again func(*batchEntry)) {
 		s.blockWrites(e)
 	}
 	s.call.DB = db
-	for s.batch.next = evaluated; s.mayRunNext(); {
+	for s.batch.seek(evaluated); s.mayRunNext(); {
 		s.runCommand(s.batch.advance())
 		if s.out.Len()-sub.base > replyBytes {
 			s.batch.deferRest()
