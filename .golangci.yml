@@ -17,6 +17,6 @@ linters:
       - linters: [errcheck]
         source: 'defer [\w.]+\.Close\(\)'
 issues:
-  new-from-rev: a0e0f634
+  new-from-rev: 34d5455d
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -82,12 +82,12 @@ func testUpgradeUnderForwardedWrites(t *testing.T, release string) {
 	restrictedScriptFails(t, second, "no permissions")
 	switchTo(last) // a step back: the old version takes over a state with saved replies
 	switchTo(first)
-	finalizeIsRefused(t, active, "node "+last.Name+" runs an older version")
+	if releasedBefore(release, firstWithCurrentState) {
+		finalizeIsRefused(t, active, "node "+last.Name+" runs an older version")
+	}
 	replace(last, current)
 	awaitOldStandbyAlarm(t, active, false)
-	whileCounting(t, c.Nodes(), func() {
-		expectReplctl(t, active, "now has version 6", "upgrade", "finalize")
-	})
+	whileCounting(t, c.Nodes(), func() { finalizeUpgradeFrom(t, active, release) })
 	switchTo(second)
 	active.Verify()
 }

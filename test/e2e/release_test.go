@@ -22,6 +22,23 @@ func TestUpgradeFromRelease(t *testing.T) {
 	}
 }
 
+// firstWithCurrentState is the first release whose new clusters have the current state version.
+const firstWithCurrentState = "34d5455d"
+
+func releasedBefore(release, other string) bool {
+	return slices.Index(cluster.Releases, release) < slices.Index(cluster.Releases, other)
+}
+
+// finalizeUpgradeFrom finalizes the upgrade of a cluster that release has created.
+func finalizeUpgradeFrom(t *testing.T, active *cluster.Node, release string) {
+	t.Helper()
+	want := "already has version 6"
+	if releasedBefore(release, firstWithCurrentState) {
+		want = "now has version 6"
+	}
+	expectReplctl(t, active, want, "upgrade", "finalize")
+}
+
 func testUpgradeFrom(t *testing.T, release string) {
 	old, now := cluster.Released(t, release), cluster.Binary(t, "repld")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Failover: "  backoff: 0s\n"})
@@ -98,14 +115,14 @@ func testUpgradeFrom(t *testing.T, release string) {
 		t.Fatalf("all nodes know lists by now: %v", err)
 	}
 	job := strings.Repeat("j", 70_000)
-	if slices.Index(cluster.Releases, release) < slices.Index(cluster.Releases, "a0e0f634") {
+	if releasedBefore(release, "a0e0f634") {
 		if err := active.Redis().SAdd(t.Context(), "jobs", job).Err(); err == nil ||
 			!strings.Contains(err.Error(), "run replctl upgrade finalize") {
 			t.Fatalf("a long member before the upgrade is finalized: %v", err)
 		}
 		wantInReply(t, active.Redis(), "run replctl upgrade finalize", "CONFIG", "SET", "json-enabled", "yes")
 	}
-	expectReplctl(t, active, "now has version 6", "upgrade", "finalize")
+	finalizeUpgradeFrom(t, active, release)
 	wantInReply(t, active.Redis(), "ERR unknown command", "JSON.GET")
 	wantReply(t, active, "OK", "CONFIG", "SET", "json-enabled", "yes")
 	wantReply(t, active, "OK", "JSON.SET", "doc", "$", chunkedDocument)

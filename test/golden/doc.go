@@ -43,6 +43,9 @@
 // a0e0f634/ holds the same from that release, with JSON documents, members above 64 KiB, saved
 // replies of several parts, and archives that list their generations and machines.
 //
+// 34d5455d/ holds the same from that release, with saved replies in slots, a string that a change
+// of its TTL has stored in chunks, and undone writes that only the archive has.
+//
 // intent/ holds a membership record with an intent, for TestGoldenIntent in package failover.
 //
 // notes/ holds one of each kind of note that an archive can have, for TestArchiveNotes.
