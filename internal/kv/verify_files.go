@@ -55,8 +55,7 @@ func (v *verifier) explainOpenError(err error) error {
 	switch {
 	case errors.Is(err, ErrCorrupt), errors.Is(err, ErrInUse), errors.Is(err, ErrNotExist),
 		errors.As(err, new(syscall.Errno)):
-	case strings.Contains(err.Error(), "size mismatch"),
-		v.checkNonTableFiles() == nil && len(v.report.Problems) > 0:
+	case v.checkNonTableFiles() == nil && len(v.report.Problems) > 0:
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return err
