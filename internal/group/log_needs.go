@@ -4,7 +4,18 @@ import (
 	"slices"
 
 	"repld/replicate"
+	"repld/wal"
 )
+
+// firstLSNForArchive returns the first LSN that this node has to archive, now or after a failover
+// (R26). It gives up the latter when disk space is low, because a full standby can stop all writes.
+func (g *Group) firstLSNForArchive() (wal.LSN, bool) {
+	if lsn, archives := g.Archiver.FirstNeededLSN(); archives {
+		return lsn, true
+	}
+	mayTakeOver := g.o.Archive.Enabled() && !g.o.Ship.Enabled()
+	return g.Comparer.FirstUnarchivedLSN(), mayTakeOver && !g.Store.DiskLow() && !g.Store.DiskFull()
+}
 
 // knowsLogNeeds reports whether this node knows which records all standbys and the archive still
 // need. Only the active can, and only while every standby streams from it. An absent lagged standby

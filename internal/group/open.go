@@ -343,7 +343,7 @@ func (g *builder) openArchiving() (err error) {
 	}
 	g.Archiver, g.seeder = archiving.NewArchiver(o), archiving.NewSeeder(o)
 	g.Comparer = archiving.NewComparer(o)
-	g.Store.RetainLogFor(g.Archiver.FirstNeededLSN)
+	g.Store.RetainLogFor(g.firstLSNForArchive)
 	g.Store.RetainLogForSeeding(store.SeedingConsumer{Needs: g.seeder.NeedsLogAfter})
 	if g.o.Ship.Enabled() {
 		g.ship, err = archiving.OpenShipper(o, g.o.Ship)

@@ -142,4 +142,7 @@ var operatorMutants = []Mutant{
 	{Name: "log-not-kept-for-seeding", Rule: "R12", File: "internal/group/store/retention.go",
 		Find:    "r.keepForSeeding(r.keepForSalvage(target))",
 		Replace: "r.keepForSalvage(target)", Layers: layers(nodeTests.only("TestSeedingOutlastsLogBudget"))},
+	{Name: "standby-trims-unarchived-log", Rule: "R26", File: "internal/group/log_needs.go",
+		Find:    "g.o.Archive.Enabled() && !g.o.Ship.Enabled()",
+		Replace: "false", Layers: layers(nodeTests.only("TestStandbyKeepsUnarchivedLog"))},
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/archive"
@@ -43,6 +44,8 @@ type Comparer struct {
 	// reading is held while the store is read, so that a hung mount holds only one goroutine.
 	reading chan struct{}
 	store   archive.Store // guarded by reading
+
+	archived atomic.Uint64 // the LSN that a writer has last reported
 }
 
 // NewComparer returns a Comparer that does nothing until it is run.
@@ -61,6 +64,7 @@ func (c *Comparer) Run(ctx context.Context) error {
 	for wait := compareRetry; sleep.For(ctx, wait) == nil; {
 		var err error
 		if w := c.findWriter(ctx); w.node != "" {
+			c.archived.Store(uint64(w.archived.LSN))
 			err = c.compare(ctx, w, overdueMargin)
 		}
 		wait = compareRetry
@@ -74,6 +78,9 @@ func (c *Comparer) Run(ctx context.Context) error {
 	}
 	return nil
 }
+
+// FirstUnarchivedLSN returns the first LSN that no other node is known to have archived.
+func (c *Comparer) FirstUnarchivedLSN() wal.LSN { return wal.LSN(c.archived.Load()) + 1 }
 
 // Diagnose compares now, for replctl doctor. If no other node archives, it only checks the key.
 func (c *Comparer) Diagnose(ctx context.Context) []admin.Finding {
