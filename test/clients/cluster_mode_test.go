@@ -19,27 +19,25 @@ import (
 // TestClusterMode runs unmodified cluster clients and job queues, all at once, while their group's
 // active is killed and the group moves to a new node. No acknowledged increment or job may be lost.
 // The clients have the manual's settings; CLIENT_DEFAULTS=1 measures go-redis and asynq without.
+// The short form has only go-redis and the kill.
 //
 // Faults: P1 (SIGKILL of the active under cluster clients)
 func TestClusterMode(t *testing.T) {
-	testenv.Long(t)
-	counterPrograms := map[string][]string{
-		"go-redis": golang(t, "go-redis-cluster"),
-		"rueidis":  golang(t, "rueidis-cluster"),
-		"ioredis":  npm(t, "ioredis-cluster.cjs"),
-	}
-	if installed(t, interpreter, "-c", "import redis.cluster") {
-		counterPrograms["redis-py"] = []string{interpreter, "py/redispy_cluster.py"}
-	}
 	c := sharded.Start(t, sharded.Spec{Shards: 2, Suspect: cluster.LenientSuspect})
 	group := c.Groups[0]
 	clients := newClusterClients(t, c, group)
-	for name, argv := range counterPrograms {
-		clients.startCounter(name, argv)
+	clients.startCounter("go-redis", golang(t, "go-redis-cluster"))
+	var added *sharded.Node
+	if !testing.Short() {
+		clients.startCounter("rueidis", golang(t, "rueidis-cluster"))
+		clients.startCounter("ioredis", npm(t, "ioredis-cluster.cjs"))
+		if installed(t, interpreter, "-c", "import redis.cluster") {
+			clients.startCounter("redis-py", []string{interpreter, "py/redispy_cluster.py"})
+		}
+		clients.startQueue("asynq", golang(t, "asynq-cluster"))
+		clients.startQueue("BullMQ", npm(t, "bullmq.cjs", "both"))
+		added = c.AddNode()
 	}
-	clients.startQueue("asynq", golang(t, "asynq-cluster"))
-	clients.startQueue("BullMQ", npm(t, "bullmq.cjs", "both"))
-	added := c.AddNode()
 	clients.progress("the start")
 	checkWithRedisCLI(t, c)
 
@@ -48,6 +46,10 @@ func TestClusterMode(t *testing.T) {
 	afterKill := clients.progress("a kill of the active")
 	killed.Start()
 	c.WaitHealthy()
+	if testing.Short() {
+		clients.checkNothingLost()
+		return
+	}
 
 	clients.takePauses()
 	group.Move(group.Active(), added)
