@@ -404,7 +404,7 @@ func (queues jobQueues) drain(t *testing.T) {
 	}
 	for name, q := range queues {
 		// Asynq retries an abandoned job after two minutes.
-		cluster.MustConverge(t, 3*time.Minute, func() error {
+		cluster.Until(t, 3*time.Minute, func() error {
 			if err := q.checkDrained(); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}

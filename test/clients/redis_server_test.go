@@ -64,7 +64,7 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 		t.Helper()
 		c := redis.NewClient(&redis.Options{Addr: hosts[node] + ":" + port, Password: password})
 		defer c.Close()
-		cluster.MustConverge(t, limit, func() error {
+		cluster.Until(t, limit, func() error {
 			if got, err := c.LLen(t.Context(), "queue:default").Result(); err != nil || got != n {
 				return fmt.Errorf("%s has %d jobs, want %d: %v", node, got, n, err)
 			}

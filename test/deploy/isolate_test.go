@@ -42,7 +42,7 @@ func isolated(t *testing.T, feature, probe string, body func(*testing.T)) {
 	// The prefix keeps go test from taking the inner results for its own.
 	report := strings.ReplaceAll("\n"+strings.TrimSpace(string(out)), "\n", "\n| ")
 	if err != nil && strings.Contains(report, testenv.RetryMark) && !testenv.Crash.Match(out) {
-		testenv.TimedOut(t, "%s", report)
+		testenv.SetupFailed(t, "%s", report)
 	} else if err != nil {
 		t.Fatal(err, report)
 	}

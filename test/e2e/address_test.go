@@ -169,7 +169,7 @@ func TestSharedAddress(t *testing.T) {
 		pain, began := hostFaults[kind], time.Now()
 		pain.hurt(active)
 		silences[kind] = append(silences[kind], firstSuccess(t, write).Sub(began))
-		cluster.MustConverge(t, time.Minute, func() error { // a lease may lapse for a moment
+		cluster.Until(t, time.Minute, func() error { // a lease may lapse for a moment
 			if has, err := other.hasAddress(); err != nil || !has {
 				return fmt.Errorf("round %d, %s: a write was answered, and %s does not have the address (%v)", round, pain.name, other.Name, err)
 			}

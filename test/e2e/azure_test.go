@@ -66,7 +66,7 @@ func (c *azureCluster) writeAndArchive() {
 
 func (c *azureCluster) wantAllWrites(n *cluster.Node) {
 	c.t.Helper()
-	cluster.MustConverge(c.t, time.Minute, func() error {
+	cluster.Until(c.t, time.Minute, func() error {
 		if got, err := n.Redis().LLen(c.t.Context(), "orders").Result(); got != c.written {
 			return fmt.Errorf("%s has %d of %d writes: %v", n.Name, got, c.written, err)
 		}

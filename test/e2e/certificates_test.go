@@ -71,7 +71,7 @@ func TestAlarmCoversClientPort(t *testing.T) {
 	c := cluster.Initialized(t, harness.Spec{Nodes: harness.Hot("a")})
 	runInInitFolder(t, c, `replctl certs init shop --clients --dir short --valid 24h
 		cp short/ca.crt a/client-ca.crt`)
-	cluster.MustConverge(t, waitLong, func() error {
+	cluster.Until(t, waitLong, func() error {
 		out, err := c.Node("a").Replctl(t.Context(), "status")
 		if err == nil || !strings.Contains(out+err.Error(), "client-ca.crt expires") {
 			return fmt.Errorf("no alarm: %s", out)

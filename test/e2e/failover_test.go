@@ -94,7 +94,7 @@ func TestStoppedActive(t *testing.T) {
 	// The writers may still read acks that a sent before it froze. Once those have drained, no more
 	// may arrive.
 	settled := writers.Acked()
-	cluster.MustConverge(t, 5*time.Second, func() error {
+	cluster.Until(t, 5*time.Second, func() error {
 		if now := writers.Acked(); now != settled {
 			settled = now
 			return fmt.Errorf("acks still arrive")
@@ -105,7 +105,7 @@ func TestStoppedActive(t *testing.T) {
 	before := writers.Acked()
 	<-longEnough
 	a.Resume()
-	cluster.MustConverge(t, 10*time.Second, func() error {
+	cluster.Until(t, 10*time.Second, func() error {
 		err := a.Redis().Set(context.Background(), "stale", "write", 0).Err()
 		if err == nil {
 			t.Fatal("a stale active acked a write (R2)")

@@ -181,7 +181,7 @@ func wantReply(t *testing.T, n *cluster.Node, want string, command ...any) {
 
 func finalizeIsRefused(t *testing.T, n *cluster.Node, reason string) {
 	t.Helper()
-	cluster.MustConverge(t, waitLong, func() error {
+	cluster.Until(t, waitLong, func() error {
 		out, err := replctl(t, n, "upgrade", "finalize")
 		if err == nil {
 			t.Fatalf("the upgrade is finalized although %s", reason)
@@ -195,7 +195,7 @@ func finalizeIsRefused(t *testing.T, n *cluster.Node, reason string) {
 
 func awaitFormat(t *testing.T, active *cluster.Node, ok func(admin.FormatStatus) bool) {
 	t.Helper()
-	cluster.MustConverge(t, waitLong, func() error {
+	cluster.Until(t, waitLong, func() error {
 		s, err := active.Status()
 		if err == nil && (s.Format == nil || !ok(*s.Format)) {
 			return fmt.Errorf("node %s reports the format %+v", active.Name, s.Format)
@@ -206,7 +206,7 @@ func awaitFormat(t *testing.T, active *cluster.Node, ok func(admin.FormatStatus)
 
 func awaitLogLine(t *testing.T, c *cluster.Cluster, n *cluster.Node, text string) {
 	t.Helper()
-	cluster.MustConverge(t, waitLong, func() error {
+	cluster.Until(t, waitLong, func() error {
 		log, err := os.ReadFile(filepath.Join(c.Dir, n.Name+".log"))
 		if err == nil && !strings.Contains(string(log), text) {
 			return fmt.Errorf("node %s has not logged %q", n.Name, text)

@@ -166,7 +166,7 @@ func largeValuesArrive(t *testing.T, standby *cluster.Node) {
 func messagesArrive(t *testing.T, active, standby *cluster.Node) {
 	t.Helper()
 	awaitCount := func(want int64) {
-		cluster.MustConverge(t, waitLong, func() error {
+		cluster.Until(t, waitLong, func() error {
 			counts, err := active.Redis().PubSubNumSub(t.Context(), "news").Result()
 			if err == nil && counts["news"] != want {
 				err = fmt.Errorf("%s counts %d subscribers, want %d", active.Name, counts["news"], want)

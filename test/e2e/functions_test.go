@@ -30,7 +30,7 @@ func TestFunctionLibrariesReplicate(t *testing.T) {
 		if v, err := active.Redis().FCall(t.Context(), "add", []string{"n"}, 5).Int64(); err != nil || v != total {
 			t.Fatalf("%s: %d, %v; want %d", active.Name, v, err, total)
 		}
-		cluster.MustConverge(t, 20*time.Second, func() error {
+		cluster.Until(t, 20*time.Second, func() error {
 			v, err := standby.Redis().FCallRO(t.Context(), "now", []string{"n"}).Int64()
 			if err == nil && v != total {
 				err = fmt.Errorf("%s: %d, want %d", standby.Name, v, total)

@@ -148,7 +148,7 @@ func (g goldenCluster) start(name string) {
 func (g goldenCluster) replctl(line string) {
 	g.t.Helper()
 	program := cluster.Binary(g.t, "replctl")
-	cluster.MustConverge(g.t, waitLong, func() error {
+	cluster.Until(g.t, waitLong, func() error {
 		if out, err := g.command(program, strings.Fields(line)...).CombinedOutput(); err != nil {
 			return fmt.Errorf("replctl %s: %w\n%s", line, err, out)
 		}
@@ -163,7 +163,7 @@ func (g goldenCluster) checkReplies(group, socket string) {
 	if err := errors.Join(queriesErr, err); err != nil {
 		g.t.Fatal(err)
 	}
-	cluster.MustConverge(g.t, waitLong, func() error {
+	cluster.Until(g.t, waitLong, func() error {
 		cli := g.command("redis-cli", "-s", socket)
 		cli.Stdin = strings.NewReader(strings.ReplaceAll(string(queries), "{TAG}", g.tags[group]))
 		if got, err := cli.CombinedOutput(); err != nil || !bytes.Equal(got, want) {

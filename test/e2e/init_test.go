@@ -58,7 +58,7 @@ func TestInitCluster(t *testing.T) {
 		{"report", []any{"DEL", "before"}, "NOPERM"},
 		{"report", []any{"CLIENT", "PAUSE", 1}, "NOPERM"},
 	} {
-		cluster.MustConverge(t, time.Minute, func() error {
+		cluster.Until(t, time.Minute, func() error {
 			if got := ask(active, x.user, s.tls(x.user), x.command...); !strings.HasPrefix(got, x.want) {
 				return fmt.Errorf("%s: %v: %s, want %s", x.user, x.command, got, x.want)
 			}

@@ -96,7 +96,7 @@ func TestQueueOverFailovers(t *testing.T) {
 	}
 	enough()
 	producers.Wait()
-	cluster.MustConverge(t, time.Minute, func() error {
+	cluster.Until(t, time.Minute, func() error {
 		mu.Lock()
 		defer mu.Unlock()
 		for job := range acked {

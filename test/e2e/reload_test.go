@@ -55,7 +55,7 @@ func TestReload(t *testing.T) {
 	}
 	cluster.Until(t, time.Minute, func() error { return after.Get(t.Context(), "k").Err() })
 	// The connection closes only after the new password takes effect.
-	cluster.MustConverge(t, time.Minute, func() error {
+	cluster.Until(t, time.Minute, func() error {
 		if err := before.Get(t.Context(), "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 			return fmt.Errorf("with the old password: %v", err)
 		}

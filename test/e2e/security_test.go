@@ -94,7 +94,7 @@ hooks: {on_role_change: [/bin/cat]}
 	}
 	_ = node.Signal(syscall.SIGHUP)
 	// The connection is closed and cannot log in again.
-	cluster.MustConverge(t, 40*time.Second, func() error {
+	cluster.Until(t, 40*time.Second, func() error {
 		if err := reader.Get(ctx, "k").Err(); err == nil || !strings.Contains(err.Error(), "WRONGPASS") {
 			return fmt.Errorf("a user that was switched off: %v", err)
 		}

@@ -51,7 +51,7 @@ func runUntilLogged(t *testing.T, text, program string, args ...string) {
 	t.Helper()
 	p := proctest.Start(t, exec.Command(program, args...))
 	defer p.Kill()
-	cluster.MustConverge(t, waitLong, func() error {
+	cluster.Until(t, waitLong, func() error {
 		exited := p.Check()
 		if strings.Contains(p.Output(), text) {
 			return nil

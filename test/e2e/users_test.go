@@ -32,7 +32,7 @@ func replicatedUser(t *testing.T, name, file string) harness.User {
 // repeatReplctl repeats a command until it succeeds, as the manual says of replctl user.
 func repeatReplctl(t *testing.T, n *cluster.Node, args ...string) (out string) {
 	t.Helper()
-	cluster.MustConverge(t, waitLong, func() (err error) {
+	cluster.Until(t, waitLong, func() (err error) {
 		out, err = n.Replctl(t.Context(), args...)
 		return err
 	})
@@ -81,7 +81,7 @@ func (l userLoad) awaitWrites(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	for _, n := range c.Nodes() {
 		before := l.writes[n.Name].Load()
-		cluster.MustConverge(t, waitLong, func() error {
+		cluster.Until(t, waitLong, func() error {
 			if n.Alive() && l.writes[n.Name].Load() == before {
 				return fmt.Errorf("node %s serves no write", n.Name)
 			}
@@ -132,7 +132,7 @@ func TestRotateAndRemoveUser(t *testing.T) {
 	}
 	c.WaitHealthy()
 	frozen.Pause()
-	cluster.MustConverge(t, waitLong, func() error {
+	cluster.Until(t, waitLong, func() error {
 		out, err := next.Replctl(t.Context(), "user", "remove", "billing")
 		if err == nil || !strings.Contains(out+err.Error(), "node "+frozen.Name+" did not answer, so") {
 			return errors.Join(err, fmt.Errorf("no failure that names the frozen node: %s", out))

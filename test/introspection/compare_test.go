@@ -77,7 +77,7 @@ type judge struct {
 // to both, so their counters stay comparable.
 func (j judge) same(repld, redis *server, rules ...rule) {
 	j.t.Helper()
-	cluster.MustConverge(j.t, patience, func() error {
+	cluster.Until(j.t, patience, func() error {
 		got, want := repld.info(), redis.info()
 		// Redis counts the commands of replication, and a blocked command before it is answered.
 		maps.DeleteFunc(want, func(name, _ string) bool {
@@ -114,7 +114,7 @@ var standbyRules = with(everywhere, rule{"db*.avg_ttl used_memory_lua used_memor
 // expectRoles checks that ROLE and INFO name the other servers of g by their addresses.
 func expectRoles(t *testing.T, g *group) {
 	t.Helper()
-	cluster.MustConverge(t, patience, func() error {
+	cluster.Until(t, patience, func() error {
 		var want, inRole, inInfo []string
 		role, info := g.master.do("ROLE").([]any), g.master.info()
 		for i, r := range g.replicas {
@@ -193,7 +193,7 @@ func TestDescriptions(t *testing.T) {
 	// The probes above are still connected, and a node without a lease disconnects clients that
 	// rely on messages.
 	lost := rule{"connected_clients *_clients pubsub* tracking_total_*", notNegative}
-	cluster.MustConverge(t, patience, func() error {
+	cluster.Until(t, patience, func() error {
 		got, want := repld.master.info(), redis.master.info()
 		maps.DeleteFunc(want, func(name, _ string) bool { return matchesAny("cmdstat_* latency_percentiles_*", name) })
 		return errors.Join(compare("INFO", got, want, j.omitted, with(infoRules, with(everywhere, lost)...)),
@@ -220,12 +220,12 @@ func TestStandbyWithoutQuorum(t *testing.T) {
 	repld, redis := startGroups(t)
 	for _, g := range []*group{redis, repld} {
 		fill(g)
-		cluster.MustConverge(t, patience, func() error {
+		cluster.Until(t, patience, func() error {
 			return compare("INFO", g.replicas[0].info(), fields{"db0.keys": "80", "db3.keys": "1"}, "", nil)
 		})
 		g.replicas[1].stop()
 		g.master.stop()
-		cluster.MustConverge(t, patience, func() error {
+		cluster.Until(t, patience, func() error {
 			if role := g.replicas[0].do("ROLE").([]any); role[0] != "slave" || role[3] == "connected" {
 				return fmt.Errorf("ROLE is %v", role)
 			}
@@ -247,7 +247,7 @@ func TestClientBuffers(t *testing.T) {
 	slow.write(strings.Repeat("GET large\r\n", 150))
 	blocked.do("CLIENT SETNAME blocked")
 	blocked.send("BLPOP", strings.Repeat("k", 3000), "0")
-	cluster.MustConverge(t, patience, func() error {
+	cluster.Until(t, patience, func() error {
 		var errs []error
 		atLeast := func(f fields, name string, least float64) {
 			if f.number(name) < least {
@@ -277,7 +277,7 @@ func TestHistory(t *testing.T) {
 	g, c := startRepld(t, cluster.Spec{})
 	expect := func(s *server, want fields, rules ...rule) {
 		t.Helper()
-		cluster.MustConverge(t, patience, func() error { return compare("INFO", s.info(), want, "", rules) })
+		cluster.Until(t, patience, func() error { return compare("INFO", s.info(), want, "", rules) })
 	}
 	g.master.do("CONFIG RESETSTAT; SET k v PX 1; HSET h a 1 b 2 c 3; HPEXPIRE h 100 FIELDS 2 a b")
 	c.Node("c").Stop()

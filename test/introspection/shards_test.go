@@ -268,7 +268,7 @@ func (c *repldShards) expectOutageReported(n *cluster.Node) {
 		cluster.Must(c.t, err)
 		return string(body)
 	}
-	cluster.MustConverge(c.t, time.Minute, func() error {
+	cluster.Until(c.t, time.Minute, func() error {
 		placement, err := n.Replctl(c.t.Context(), "slots", "status")
 		status, statusErr := n.Replctl(c.t.Context(), "status", "g2")
 		for pattern, text := range map[string]string{
@@ -293,7 +293,7 @@ func TestSlotMapEqualsRedis(t *testing.T) {
 	// facts that match differs.
 	same := func(state string, shard, member int, want, differs string) {
 		t.Helper()
-		cluster.MustConverge(t, time.Minute, func() error {
+		cluster.Until(t, time.Minute, func() error {
 			var facts [][]string
 			for _, c := range both {
 				ignored := regexp.MustCompile("^(?:" + differs + ")$")

@@ -200,7 +200,7 @@ func TestCutOverKilled(t *testing.T) {
 		said := <-asked
 		a.Start()
 		here := false
-		cluster.MustConverge(t, time.Minute, func() error {
+		cluster.Until(t, time.Minute, func() error {
 			mine, its := a.Redis().Set(ctx, "probe", 1, 0).Err(), old.Set(ctx, "probe", 1, 0).Err()
 			if here = mine == nil; here && its == nil {
 				t.Fatal("both take writes")

@@ -215,7 +215,7 @@ func TestFieldsExpireOnReplica(t *testing.T) {
 	send(t, a, [][]string{{"HSET", "h", "late", "1", "soon", "2"}, {"HEXPIRE", "h", "9999", "FIELDS", "1", "late"}})
 	s.follow(a)
 	send(t, a, [][]string{{"HPEXPIRE", "h", "100", "FIELDS", "1", "soon"}, {"HSET", "h", "new", "3"}})
-	cluster.MustConverge(t, time.Minute, func() error {
+	cluster.Until(t, time.Minute, func() error {
 		if got := s.HGetAll(t.Context(), "h").Val(); !maps.Equal(got, map[string]string{"late": "1", "new": "3"}) {
 			return fmt.Errorf("the replica has %v", got)
 		}

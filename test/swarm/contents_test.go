@@ -127,5 +127,5 @@ func (v value) show(field string) string {
 // awaitContents waits until an asynchronous copy has the contents.
 func (s *server) awaitContents(want contents) {
 	s.t.Helper()
-	cluster.MustConverge(s.t, patience, func() error { return diff(s.contents(), want) })
+	cluster.Until(s.t, patience, func() error { return diff(s.contents(), want) })
 }

@@ -46,8 +46,6 @@ type Row struct {
 	FaultIDs []string      `json:"rows"`    // rows of test/FAULTS.md
 	Notes    []string      `json:"notes,omitempty"`
 	Took     time.Duration `json:"took_ns"`
-
-	timedOut bool // the only failure was a wait for progress
 }
 
 // OK reports whether nothing failed.

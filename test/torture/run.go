@@ -110,13 +110,11 @@ func runScenario(ctx context.Context, o Options, s scenario, base string, share 
 	if err == nil && ctx.Err() != nil {
 		err = ctx.Err()
 	}
-	closeErr := p.close(err == nil)
-	err = errors.Join(err, closeErr)
+	err = errors.Join(err, p.close(err == nil))
 	p.row.Took = time.Since(began)
 	p.count()
 	if err != nil {
 		row.Result, row.Why = Failed, fmt.Sprintf("%v (logs and data are in %s; to repeat, run replctl torture with --seed %d --scenario %s)", err, p.dir, o.Seed, s.name)
-		row.timedOut = errors.Is(err, errNoProgress) && closeErr == nil && row.Lost == 0
 		return row
 	}
 	row.Result = Passed

@@ -59,18 +59,6 @@ func (p *scenarioRun) nextRound() bool {
 	return true
 }
 
-// errNoProgress marks a timeout that a busy machine can cause.
-var errNoProgress = errors.New("no progress")
-
-// awaitProgress is like until for a condition that is not a safety property.
-func (p *scenarioRun) awaitProgress(limit time.Duration, what string, ok func() error) error {
-	err := p.until(limit, what, ok)
-	if err == nil || errors.Is(err, proc.ErrExited) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", errNoProgress, err)
-}
-
 // until polls ok until it returns nil. On timeout it returns the last error.
 func (p *scenarioRun) until(limit time.Duration, what string, ok func() error) error {
 	if err := harness.Until(p.ctx, limit, ok); err != nil {
@@ -110,7 +98,7 @@ func (p *scenarioRun) startCluster(l fleetSpec) (err error) {
 	if len(l.nodes) == 1 {
 		return p.awaitWritable(p.active)
 	}
-	err = p.awaitProgress(60*time.Second, "all nodes are connected", func() error {
+	err = p.until(60*time.Second, "all nodes are connected", func() error {
 		return harness.CheckConnected(p.ctx, p.fleet.members()...)
 	})
 	if err != nil {
@@ -146,7 +134,7 @@ func (p *scenarioRun) startMainLoad(reads bool) {
 // awaitAcks waits until n more commands are acked.
 func (p *scenarioRun) awaitAcks(n int) error {
 	from := p.load.acked.Load()
-	return p.awaitProgress(60*time.Second, "writes are acknowledged", func() error {
+	return p.until(60*time.Second, "writes are acknowledged", func() error {
 		if got := p.load.acked.Load() - from; got < int64(n) {
 			return fmt.Errorf("%d commands were acknowledged by %s, expected %d", got, p.load.target.Load().Name, n)
 		}
@@ -161,7 +149,7 @@ func (p *scenarioRun) promote(n *node) error { return p.promoteWith(n, admin.Pro
 func (p *scenarioRun) promoteWith(n *node, req admin.PromoteRequest) error {
 	began := time.Now()
 	defer func() { p.log.Info("promotion", "node", n.Name, "took", time.Since(began)) }()
-	err := p.awaitProgress(90*time.Second, "promotion of "+n.Name, func() error {
+	err := p.until(90*time.Second, "promotion of "+n.Name, func() error {
 		if !n.Alive() {
 			return p.exitError(n)
 		}
@@ -187,7 +175,7 @@ func (p *scenarioRun) exitError(n *node) error {
 
 // awaitWritable waits until a node takes a write.
 func (p *scenarioRun) awaitWritable(n *node) error {
-	return p.awaitProgress(60*time.Second, n.Name+" accepts writes", func() error {
+	return p.until(60*time.Second, n.Name+" accepts writes", func() error {
 		if !n.Alive() {
 			return p.exitError(n)
 		}
@@ -201,7 +189,7 @@ func (p *scenarioRun) awaitWritable(n *node) error {
 // committed when this began.
 func (p *scenarioRun) awaitCaughtUp() error {
 	var target admin.NodeStatus
-	err := p.awaitProgress(60*time.Second, "the active reports its status", func() (err error) {
+	err := p.until(60*time.Second, "the active reports its status", func() (err error) {
 		target, err = p.active.Status(p.ctx)
 		return err
 	})
@@ -240,7 +228,7 @@ var errDeposed = errors.New("no longer the active")
 
 func (p *scenarioRun) awaitFollower(n *node, target admin.NodeStatus) error {
 	var deposed error
-	err := p.awaitProgress(90*time.Second, n.Name+" has caught up", func() error {
+	err := p.until(90*time.Second, n.Name+" has caught up", func() error {
 		if !n.Alive() {
 			return p.exitError(n)
 		}

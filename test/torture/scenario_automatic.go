@@ -123,7 +123,7 @@ func (p *scenarioRun) runAutomatic(token harness.Settings) error {
 // findActive waits until a node other than but is active in an epoch greater than above, and stores
 // it in p.active.
 func (p *scenarioRun) findActive(above wal.Epoch, but *node) (found *node, epoch wal.Epoch, err error) {
-	err = p.awaitProgress(90*time.Second, "a node is active", func() error {
+	err = p.until(90*time.Second, "a node is active", func() error {
 		found = nil
 		said := ""
 		for _, name := range p.fleet.order {

@@ -182,7 +182,7 @@ const failpointWait = 3 * time.Second
 
 // tryPromote makes one promotion attempt, and moves the load to n if it succeeds.
 func (p *scenarioRun) tryPromote(ctx context.Context, n *node) error {
-	err := p.awaitProgress(5*time.Second, n.Name+" answers", func() error {
+	err := p.until(5*time.Second, n.Name+" answers", func() error {
 		if !n.Alive() {
 			return nil
 		}

@@ -41,7 +41,7 @@ func runFreeze(_ context.Context, p *scenarioRun) error {
 
 // switchover moves the active role to another node while clients write and workers block.
 func (p *scenarioRun) switchover(to *node) error {
-	err := p.awaitProgress(60*time.Second, "switchover to "+to.Name, func() error {
+	err := p.until(60*time.Second, "switchover to "+to.Name, func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		_, err := admin.Switchover.Call(ctx, p.active.Admin(), admin.SwitchoverRequest{To: to.Name, Reason: "torture"}, nil)
@@ -63,7 +63,7 @@ func (p *scenarioRun) freezeActive() error {
 	// These clients stay on the frozen node. Their reads and writes are checked with all others.
 	pinned := p.startLoad(fmt.Sprintf("loyal%d", len(p.loads)), 4, true, old)
 	defer pinned.cancel()
-	if err := p.awaitProgress(20*time.Second, "clients pinned to the active can write", func() error {
+	if err := p.until(20*time.Second, "clients pinned to the active can write", func() error {
 		if pinned.acked.Load() < 10 {
 			return errors.New("too few commands were acknowledged")
 		}

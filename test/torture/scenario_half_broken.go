@@ -76,7 +76,7 @@ func (p *scenarioRun) withSlowSyncs(n *node, by time.Duration, do func() error) 
 }
 
 func (p *scenarioRun) awaitMayStop(n *node, want bool) error {
-	return p.awaitProgress(20*time.Second, fmt.Sprintf("may-stop says %t", want), func() error {
+	return p.until(20*time.Second, fmt.Sprintf("may-stop says %t", want), func() error {
 		check, err := admin.MayStop.Call(p.ctx, n.Admin(), admin.StopQuery{})
 		if err == nil && check.MayStop != want {
 			return fmt.Errorf("%+v", check)

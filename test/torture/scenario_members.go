@@ -96,7 +96,7 @@ func (p *scenarioRun) replaceUnderFaults(side *scenarioRun, x *firewall, old, sp
 // retryReplace repeats the replace command until it succeeds, as an operator would.
 func (p *scenarioRun) retryReplace(group string, old, spare *node) error {
 	at := p.fleet.others(old.Name)[0].Admin().ForGroup(group)
-	return p.awaitProgress(2*time.Minute, fmt.Sprintf("%s replaces %s in group %s", spare.Name, old.Name, group), func() error {
+	return p.until(2*time.Minute, fmt.Sprintf("%s replaces %s in group %s", spare.Name, old.Name, group), func() error {
 		ctx, cancel := context.WithTimeout(p.ctx, 30*time.Second)
 		defer cancel()
 		if st, _ := at.Status(ctx, false); st.Active == old.Name {

@@ -87,7 +87,7 @@ func (p *scenarioRun) crashLoopActive() error {
 		p.pause(p.randomDuration(250 * time.Millisecond))
 	}
 	var after uint64
-	err = p.awaitProgress(60*time.Second, n.Name+" answers", func() error {
+	err = p.until(60*time.Second, n.Name+" answers", func() error {
 		if !n.Alive() {
 			return p.exitError(n)
 		}

@@ -239,7 +239,7 @@ func (r *initRun) group(l *groupLoad) *sharded.Group {
 // retry repeats an attempt until it succeeds, unless it finds lost or differing data.
 func (r *initRun) retry(attempt func() error) {
 	r.t.Helper()
-	cluster.MustConverge(r.t, recoveryLimit, func() error {
+	cluster.Until(r.t, recoveryLimit, func() error {
 		err := attempt()
 		if errors.Is(err, workload.ErrLost) || isDifference(err) {
 			r.t.Fatal(err)

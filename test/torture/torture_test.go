@@ -101,8 +101,6 @@ func runShort(t *testing.T, name string, inShort bool) {
 	switch row := r.Rows[0]; {
 	case row.Result == Skipped:
 		testenv.Missing(t, "scenario-"+name, "%s", row.Why)
-	case row.timedOut:
-		testenv.TimedOut(t, "%s\n%s", row.Why, said.String())
 	case row.Result != Passed:
 		t.Errorf("%s\n%s", row.Why, said.String())
 	case row.Acked == 0 || row.Rounds == 0:

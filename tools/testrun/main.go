@@ -4,7 +4,7 @@
 //	testrun -tier e2e -alone repld/test/torture ./... -- -timeout 20m
 //
 // Arguments after "--" go to go test. A test whose only failures are marked by package testenv (a
-// failed set-up or a wait that timed out) is run once more, alone. Nothing else is retried.
+// failed set-up) is run once more, alone. Nothing else is retried.
 package main
 
 import (

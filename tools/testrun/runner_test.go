@@ -28,9 +28,9 @@ func TestOnlyMarkedFailuresAreRetried(t *testing.T) {
 	t.Setenv("REPLD_ALLOW_SKIP", "root,missing but allowed")
 	for failure, want := range map[string]string{
 		"none":                "ok",
-		"timeout":             "FLAKY TestSample: [retryable] timed out: no active",
+		"timeout":             "FAILED TestSample: timed out: no active",
 		"setup":               "FLAKY TestSample: [retryable] set-up failed: no port",
-		"subtest":             "FLAKY TestSample/a: [retryable] timed out: no active",
+		"subtest":             "FLAKY TestSample/a: [retryable] set-up failed: no port",
 		"twice":               "FAILED",
 		"wrong":               "FAILED TestSample: lost write",
 		"wrong before":        "FAILED",

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -161,7 +162,8 @@ func start(t testing.TB, spec Spec, repld string, newRunner func(*Node) runner) 
 	}
 	for _, n := range c.nodes {
 		n.runner = newRunner(n)
-		n.Start()
+		mustSetUp(t, n.TryStart())
+		mustStartNew(t, n.WaitReady(context.Background()))
 	}
 	c.WaitMeshed()
 	return c
@@ -317,7 +319,11 @@ func (c *Cluster) Nodes() []*Node { return slices.Clone(c.nodes) }
 // Start starts the node and waits until its admin API answers.
 func (n *Node) Start() {
 	n.c.t.Helper()
-	mustSetUp(n.c.t, n.TryStart())
+	err := n.TryStart()
+	if errors.Is(err, syscall.EADDRINUSE) {
+		testenv.SetupFailed(n.c.t, "%v", err)
+	}
+	Must(n.c.t, err)
 	Must(n.c.t, n.WaitReady(context.Background()))
 }
 

@@ -31,7 +31,7 @@ func Initialized(t testing.TB, spec harness.Spec) *Cluster {
 		return settings
 	}
 	c := newCluster(t, spec)
-	Must(t, c.Initialize(t.Context()))
+	mustStartNew(t, c.Initialize(t.Context()))
 	var err error
 	c.operator, err = c.Operator()
 	Must(t, err)

@@ -10,29 +10,27 @@ import (
 	"repld/test/support/testenv"
 )
 
-// Until waits for progress: it calls ok until that returns nil. After limit the test fails with the
-// last error, and may be retried.
+// Until calls ok until that returns nil. After limit the test fails with the last error, and is not
+// retried.
 func Until(t testing.TB, limit time.Duration, ok func() error) {
 	t.Helper()
 	Must(t, harness.Until(context.Background(), limit, ok))
 }
 
-// MustConverge is like Until for a condition whose failure means lost data, a wrong answer or a
-// broken invariant. The test is never retried.
-func MustConverge(t testing.TB, limit time.Duration, ok func() error) {
+// Must ends the test if err is not nil.
+func Must(t testing.TB, err error) {
 	t.Helper()
-	if err := harness.Until(context.Background(), limit, ok); err != nil {
+	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-// Must ends the test if err is not nil. After a timeout of the harness, the test may be retried.
-func Must(t testing.TB, err error) {
+// mustStartNew is like [Must] for the first start of a cluster. It has had no fault yet, so the
+// test may be retried after a timeout.
+func mustStartNew(t testing.TB, err error) {
 	t.Helper()
 	if errors.Is(err, harness.ErrTimeout) {
-		testenv.TimedOut(t, "%v", err)
+		testenv.SetupFailed(t, "%v", err)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 }

@@ -6,6 +6,6 @@
 //
 // Replay returns the command that runs a test again.
 //
-// SetupFailed and TimedOut mark the two kinds of failure that a busy machine can cause. The test
-// runner (tools/testrun) repeats a test once if all of its failures are marked.
+// SetupFailed marks a failure that a busy machine can cause. The test runner (tools/testrun)
+// repeats a test once if all of its failures are marked.
 package testenv

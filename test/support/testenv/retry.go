@@ -15,22 +15,18 @@ var Crash = regexp.MustCompile(`(?m)^\s*(panic: |fatal error: |WARNING: DATA RAC
 // SetupFailed ends a test that could not prepare its environment, such as a port or a Redis server.
 func SetupFailed(t testing.TB, format string, args ...any) {
 	t.Helper()
-	failRetryable(t, "set-up failed: "+fmt.Sprintf(format, args...))
-}
-
-// TimedOut ends a test whose wait for progress ran out of time. A wait whose failure would mean
-// lost or wrong data must call t.Fatal instead.
-func TimedOut(t testing.TB, format string, args ...any) {
-	t.Helper()
-	failRetryable(t, "timed out: "+fmt.Sprintf(format, args...))
-}
-
-func failRetryable(t testing.TB, message string) {
-	t.Helper()
+	message := "set-up failed: " + fmt.Sprintf(format, args...)
 	if !t.Failed() { // a retry must not hide an earlier failure
 		message = RetryMark + message
 	}
 	t.Fatal(message)
+}
+
+// TimedOut ends a test whose wait for progress ran out of time. The test is not retried, because a
+// failover that hangs once looks the same as a busy machine.
+func TimedOut(t testing.TB, format string, args ...any) {
+	t.Helper()
+	t.Fatal("timed out: " + fmt.Sprintf(format, args...))
 }
 
 // Notef prints a diagnostic that is no failure. The output of t.Log cannot be told from that of

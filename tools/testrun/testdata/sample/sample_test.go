@@ -15,36 +15,36 @@ func TestSample(t *testing.T) {
 	if os.Mkdir(os.Getenv("RAN"), 0o700) != nil && failure != "twice" {
 		return
 	}
-	timeOut := func(t *testing.T) { testenv.TimedOut(t, "no active") }
+	failSetup := func(t *testing.T) { testenv.SetupFailed(t, "no port") }
 	switch failure {
-	case "timeout", "twice":
+	case "setup", "twice":
 		t.Log("started")
 		t.Cleanup(func() { testenv.Notef(t, "logs kept") })
-		timeOut(t)
-	case "setup":
-		testenv.SetupFailed(t, "no port")
+		failSetup(t)
+	case "timeout":
+		testenv.TimedOut(t, "no active")
 	case "subtest":
-		t.Run("a", timeOut)
+		t.Run("a", failSetup)
 	case "wrong":
 		t.Error("lost write")
 	case "wrong before":
 		t.Error("lost write")
-		timeOut(t)
+		failSetup(t)
 	case "wrong after":
 		t.Cleanup(func() { t.Error("lost write") })
-		timeOut(t)
+		failSetup(t)
 	case "wrong parent":
 		t.Error("lost write")
-		t.Run("a", timeOut)
+		t.Run("a", failSetup)
 	case "wrong sibling":
-		t.Run("a", timeOut)
+		t.Run("a", failSetup)
 		t.Run("b", func(t *testing.T) { t.Fail() })
 	case "panic":
 		t.Cleanup(func() { panic("bug") })
-		timeOut(t)
+		failSetup(t)
 	case "exit":
 		t.Cleanup(func() { os.Exit(2) })
-		timeOut(t)
+		failSetup(t)
 	case "missing", "missing but allowed":
 		testenv.Missing(t, failure, "install it")
 	}
