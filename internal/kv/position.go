@@ -193,7 +193,7 @@ func openError(fsys vfs.FS, dir string, err error) error {
 	case errors.Is(err, syscall.EAGAIN), strings.Contains(err.Error(), "lock held by current process"):
 		kind = ErrInUse
 	case pebble.IsCorruptionError(err),
-		strings.Contains(err.Error(), "object size mismatch"): // of a table; Pebble does not mark it
+		strings.Contains(err.Error(), "object size mismatch"): // a truncated table
 		kind = ErrCorrupt
 	default:
 		return fmt.Errorf("open state %s: %w", dir, err)
