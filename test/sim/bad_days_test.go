@@ -83,17 +83,36 @@ func TestSwitchoverFromSlowDiskBeatsItsAbsence(t *testing.T) {
 	}
 }
 
-// pauseNearElection bounds the pause of writes if the round trip is within 100 ms of Raft's
-// election timeout. A distant leader of the token log then steps down by chance, and can win again.
-// Each time delays the change of the sync set by up to 7 s, and no seed fixes Raft's timers.
-const pauseNearElection = 30 * time.Second
-
 // checkWritesContinue runs a bad day on a pair, whose active must keep its role.
 func checkWritesContinue(t *testing.T, harm func(*badDay), longestPause time.Duration) Service {
 	t.Helper()
 	s := measure(t, BadDay{Nodes: 2, Length: longestPause + 16*time.Second, harm: harm})
 	if s.LongestPause > longestPause || s.Epochs > 0 {
 		t.Error("writes did not continue")
+	}
+	return s
+}
+
+// pauseNearElection is the 11 s that the manual reports, and one more election.
+const pauseNearElection = 18 * time.Second
+
+// checkMedianPause is [checkWritesContinue] for a round trip within 100 ms of Raft's election
+// timeout. A distant leader of the token log then steps down by chance, and can win again. Each
+// time delays the change of the sync set by up to 7 s, and no seed fixes Raft's timers. So limit
+// applies to the median of nine runs, and [pauseNearElection] to each. It returns the last run.
+func checkMedianPause(t *testing.T, harm func(*badDay), limit time.Duration) (s Service) {
+	t.Helper()
+	const majority = 5
+	for within, above := 0, 0; within < majority; {
+		s = checkWritesContinue(t, harm, pauseNearElection)
+		if s.LongestPause <= limit {
+			within++
+		} else {
+			above++
+		}
+		if above == majority {
+			t.Fatalf("writes paused for more than %v in most runs", limit)
+		}
 	}
 	return s
 }
@@ -105,7 +124,7 @@ func TestActiveOutlastsChangingStandby(t *testing.T) {
 		checkWritesContinue(t, standbyFailsWhileReturning, 9*time.Second)
 	})
 	t.Run("rising round trip", func(t *testing.T) {
-		checkWritesContinue(t, distantStandby(200*ms, 380*ms, 630*ms), pauseNearElection)
+		checkMedianPause(t, distantStandby(200*ms, 380*ms, 630*ms), 10*time.Second)
 	})
 }
 
@@ -116,11 +135,11 @@ func TestWritesContinueAtEveryRoundTrip(t *testing.T) {
 	for _, ms := range testenv.Size([]time.Duration{465}, all) {
 		roundTrip := ms * time.Millisecond
 		t.Run(roundTrip.String(), func(t *testing.T) {
-			longestPause := 9 * time.Second
+			check := checkWritesContinue
 			if (roundTrip - raftElection).Abs() < 100*time.Millisecond {
-				longestPause = pauseNearElection
+				check = checkMedianPause
 			}
-			s := checkWritesContinue(t, distantStandby(roundTrip), longestPause)
+			s := check(t, distantStandby(roundTrip), 9*time.Second)
 			out := strings.Contains(s.Alarms, "is out until it answers")
 			if out != (roundTrip > maxRoundTrip) {
 				t.Errorf("the standby is out: %t", out)
