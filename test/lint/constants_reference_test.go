@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"go/ast"
 	"go/parser"
+	"go/printer"
 	"go/token"
-	"go/types"
 	"regexp"
 	"slices"
 	"strings"
@@ -73,7 +73,7 @@ func constantComments(t *testing.T, path, ofType string) map[string]string {
 	comments := map[string]string{}
 	for n := range ast.Preorder(parseWithComments(t, token.NewFileSet(), path)) {
 		spec, ok := n.(*ast.ValueSpec)
-		if !ok || spec.Type == nil || len(spec.Values) != 1 || !strings.HasSuffix(types.ExprString(spec.Type), ofType) {
+		if !ok || spec.Type == nil || len(spec.Values) != 1 || !strings.HasSuffix(exprText(spec.Type), ofType) {
 			continue
 		}
 		comment := cmp.Or(spec.Doc, spec.Comment)
@@ -86,6 +86,13 @@ func constantComments(t *testing.T, path, ofType string) map[string]string {
 		t.Fatalf("%s has no constants of type %s", path, ofType)
 	}
 	return comments
+}
+
+// exprText returns the source of an expression. It avoids go/types, which takes seconds to compile.
+func exprText(e ast.Expr) string {
+	var text strings.Builder
+	_ = printer.Fprint(&text, token.NewFileSet(), e) // fails only for nil, which has no text
+	return text.String()
 }
 
 func parseWithComments(t *testing.T, files *token.FileSet, path string) *ast.File {

@@ -3,7 +3,6 @@ package lint
 import (
 	"go/ast"
 	"go/token"
-	"go/types"
 	"regexp"
 	"strings"
 	"testing"
@@ -55,7 +54,7 @@ func jobRows(t *testing.T, path string) (rows []string) {
 		}
 		at := files.Position(literal.Pos())
 		name := stringValue(fieldValue(file, literal, "Name"))
-		after := types.ExprString(fieldValue(file, literal, "AlarmAfter"))
+		after := exprText(fieldValue(file, literal, "AlarmAfter"))
 		if name == "" || commentAbove[at.Line] == "" || !duration.MatchString(after) {
 			t.Fatalf("%s: a job needs a comment, a constant name, and a time in minutes or hours", at)
 		}
@@ -68,12 +67,12 @@ func jobRows(t *testing.T, path string) (rows []string) {
 func fieldValue(file *ast.File, literal *ast.CompositeLit, name string) ast.Expr {
 	for _, element := range literal.Elts {
 		field, ok := element.(*ast.KeyValueExpr)
-		if !ok || types.ExprString(field.Key) != name {
+		if !ok || exprText(field.Key) != name {
 			continue
 		}
 		for n := range ast.Preorder(file) {
 			spec, ok := n.(*ast.ValueSpec)
-			if ok && len(spec.Values) == 1 && spec.Names[0].Name == types.ExprString(field.Value) {
+			if ok && len(spec.Values) == 1 && spec.Names[0].Name == exprText(field.Value) {
 				return spec.Values[0]
 			}
 		}

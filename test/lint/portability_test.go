@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/mod/module"
 	"golang.org/x/mod/zip"
 )
 
@@ -40,8 +39,7 @@ func TestGoCanPackTheModule(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	version := module.Version{Path: "git.example.com/repld.git", Version: "v0.0.0"}
-	if err := zip.Create(io.Discard, version, files); err != nil {
+	if _, err := zip.CheckFiles(files); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -54,6 +52,9 @@ func TestNothingSyncsWhatItOpenedForReading(t *testing.T) {
 			return
 		}
 		for function := range strings.SplitSeq(source(t, path), "\nfunc ") {
+			if !strings.Contains(function, ".Sync()") {
+				continue
+			}
 			for _, m := range open.FindAllStringSubmatch(function, -1) {
 				if regexp.MustCompile(`\b` + m[1] + `\.Sync\(\)`).MatchString(function) {
 					t.Errorf("%s syncs %s, which fails on Windows: use durable.SyncDir", path, m[1])

@@ -20,7 +20,9 @@ func source(t *testing.T, path string) string {
 func TestOnlyTestenvSkips(t *testing.T) {
 	skip := regexp.MustCompile(`\b(t|b|f|tb)\.Skip(f|Now)?\(`)
 	walk(t, func(path string) {
-		if filepath.Dir(path) != "test/support/testenv" && skip.MatchString(source(t, path)) {
+		text := source(t, path)
+		skips := strings.Contains(text, ".Skip") && skip.MatchString(text) // the pattern is slow
+		if skips && filepath.Dir(path) != "test/support/testenv" {
 			t.Errorf("%s skips a test: use package testenv, which fails in CI", path)
 		}
 	})
