@@ -253,7 +253,7 @@ func TestFirstStartNeedsAll(t *testing.T) {
 
 // After a crash at any point, the bootstrapping voter either has no state or knows its peers.
 // Otherwise no leader could ever be elected.
-func TestFirstStartCrash(t *testing.T) {
+func TestStoreSurvivesCrashAtFirstStart(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, "a", "b", "c")
 	disk := journalDisk(t)

@@ -22,7 +22,7 @@ func main() {
 	flag.StringVar(&r.dir, "C", "", "directory of the module")
 	flag.BoolVar(&r.long, "long", false, "with -tier, also run the untagged tests that -short shortens")
 	flag.StringVar(&r.times, "times", "", "write the duration of each test to this file")
-	alone := flag.String("alone", "", "packages that run one at a time, separated by commas")
+	alone := flag.String("alone", "", "packages whose tests in real time run alone, separated by commas")
 	flag.Parse()
 	r.alone = strings.Split(*alone, ",")
 	patterns := flag.Args()

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -20,6 +21,16 @@ func TestLongTestsRunWithTheNextTier(t *testing.T) {
 	want := regexp.MustCompile(`^[\d.]+\tpass\t\S+\tTestLong\n[\d.]+\tpass\t\S+\tTestSample\n$`)
 	if times, err := os.ReadFile(r.times); err != nil || !want.Match(times) {
 		t.Errorf("recorded %q, %v", times, err)
+	}
+}
+
+func TestSimulatedTimeDoesNotRunAlone(t *testing.T) {
+	packages := []string{"repld/tools/testrun/testdata/clocks"}
+	r := runner{alone: packages}
+	got, err := r.batches(packages)
+	want := []batch{{packages, []string{"TestReal"}}, {packages, []string{"TestSimulated"}}}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }
 

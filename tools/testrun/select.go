@@ -30,6 +30,8 @@ var (
 	testName = regexp.MustCompile(`^((?:Test|Fuzz|Example)\w*)\(`)
 	// shortened matches the calls by which a test does less under -short.
 	shortened = regexp.MustCompile(`\b(testing\.Short|testenv\.(Long|Size))\b`)
+	// simulated matches the calls that start simulated time, in which the load does not matter.
+	simulated = regexp.MustCompile(`\bbubble\.(Test|Run)\(`)
 )
 
 // batches selects the tests of the tier. A build tag only adds files, so the tests of the first
@@ -52,15 +54,15 @@ func (r *runner) batches(patterns []string) ([]batch, error) {
 	var batches []batch
 	var shared batch
 	for _, p := range packages {
-		tests, err := r.testsIn(p.testFiles(), firstTier)
-		switch {
-		case err != nil:
+		alone, others, err := r.testsIn(p, firstTier)
+		if err != nil {
 			return nil, err
-		case len(tests) == 0:
-		case slices.Contains(r.alone, p.ImportPath):
-			batches = append(batches, batch{[]string{p.ImportPath}, tests})
-		default:
-			shared = batch{append(shared.packages, p.ImportPath), append(shared.tests, tests...)}
+		}
+		if len(alone) > 0 {
+			batches = append(batches, batch{[]string{p.ImportPath}, alone})
+		}
+		if len(others) > 0 {
+			shared = batch{append(shared.packages, p.ImportPath), append(shared.tests, others...)}
 		}
 	}
 	if len(shared.packages) > 0 {
@@ -72,21 +74,27 @@ func (r *runner) batches(patterns []string) ([]batch, error) {
 	return batches, nil
 }
 
-func (r *runner) testsIn(files, firstTier []string) (names []string, err error) {
-	for _, path := range files {
+// testsIn returns the tests of the tier in p: those that need an idle machine, and the others.
+func (r *runner) testsIn(p testPackage, firstTier []string) (alone, others []string, err error) {
+	for _, path := range p.testFiles() {
 		text, err := os.ReadFile(path)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		inTier := !slices.Contains(firstTier, path)
 		for function := range bytes.SplitSeq(text, []byte("\nfunc ")) {
 			match := testName.FindSubmatch(function)
-			if match != nil && (inTier || (r.long && shortened.Match(function))) {
-				names = append(names, string(match[1]))
+			selected := match != nil && (inTier || (r.long && shortened.Match(function)))
+			switch {
+			case !selected:
+			case slices.Contains(r.alone, p.ImportPath) && !simulated.Match(function):
+				alone = append(alone, string(match[1]))
+			default:
+				others = append(others, string(match[1]))
 			}
 		}
 	}
-	return names, nil
+	return alone, others, nil
 }
 
 func (r *runner) list(tags string, patterns []string) (packages []testPackage, err error) {
