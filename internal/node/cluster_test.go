@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"testing"
 	"time"
 
@@ -51,6 +52,8 @@ func newCluster(t *testing.T, k int, tune func(name string, o *Options), names .
 	c := &cluster{t: t, names: names, disks: map[string]vfs.FS{}, nodes: map[string]*testNode{}}
 	if bubble.Inside() {
 		c.network = newLAN()
+		usual := debug.SetGCPercent(400) // as in make test; the later tiers do not set GOGC
+		t.Cleanup(func() { debug.SetGCPercent(usual) })
 	}
 	for _, n := range names {
 		c.disks[n] = vfs.NewMem()

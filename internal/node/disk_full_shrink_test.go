@@ -1,8 +1,9 @@
+//go:build integration
+
 package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -36,18 +37,6 @@ func TestShrinkDoesNotWaitForFullStandby(t *testing.T) {
 		}
 		c.fillDisk("a") // b follows again
 		c.waitSyncRestored("a", 1)
-	})
-}
-
-// fillDisk leaves a node whose reserve is 8 MiB too little space, and waits until it notices.
-func (c *cluster) fillDisk(name string) {
-	disk := c.disks[name].(*faultfs.Disk)
-	disk.SetCapacity(disk.Used() + 3<<19)
-	until(c.t, func() error {
-		if !c.nodes[name].group.Seq.DiskFull() {
-			return errors.New("the disk is not full")
-		}
-		return nil
 	})
 }
 

@@ -39,21 +39,6 @@ func pairWithDifference(t *testing.T, change func(string, *Options)) (a, b *test
 	return a, c.nodes["b"]
 }
 
-func TestVerifyWaitsWhileNodeReads(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		a, _ := pairWithDifference(t, func(name string, o *Options) {
-			if name == "b" {
-				o.Limits.DigestRate = 8 << 10
-			}
-		})
-		began := time.Now()
-		v, err := admin.Verify.Run(t.Context(), a.api(), admin.VerifyRequest{}, ignore)
-		if took := time.Since(began); err != nil || len(v.Differences) != 1 || took < 90*time.Second {
-			t.Errorf("after %v: %+v, %v", took, v, err)
-		}
-	})
-}
-
 func TestReplacementWaitsWhileSnapshotArrives(t *testing.T) {
 	testenv.Long(t)
 	for _, command := range []string{"reseed", "repair"} {

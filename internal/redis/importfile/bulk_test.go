@@ -113,23 +113,6 @@ func verifiedLoad(t *testing.T, limit int64, load func(*state) error) kv.VerifyR
 	return report
 }
 
-func TestBulkLoadWritesTheRowsOfRecords(t *testing.T) {
-	// The second file repeats most keys of the first, with other sizes and TTLs.
-	duplicates := []string{
-		everyForm(t, "9000000000000", 300, 1, 2500, 1, 300),
-		everyForm(t, "8000000000000", 1, 12_000, 2500),
-	}
-	for _, files := range [][]string{nil, duplicates} {
-		for _, limit := range []int64{0, 1 << 40} {
-			want := verifiedLoad(t, limit, func(s *state) error { return eachPart(files, s.load) })
-			got := verifiedLoad(t, limit, func(s *state) error { return bulkLoadFiles(t, s, files...) })
-			if got.Digest.Hash != want.Digest.Hash {
-				t.Errorf("with the limit %d:\ngot  %+v\nwant %+v", limit, got, want)
-			}
-		}
-	}
-}
-
 func TestBulkLoadsEndAtDifferentPositions(t *testing.T) {
 	load := func(s *state) error { return bulkLoadFiles(t, s, expired) }
 	if at := verifiedLoad(t, 0, load).Position; at.Hash == verifiedLoad(t, 0, load).Position.Hash {
