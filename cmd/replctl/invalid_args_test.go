@@ -37,6 +37,7 @@ func TestInvalidArguments(t *testing.T) {
 		{"restore " + nowhere + " --from file:///x --of shop --as shop --node a --latest", "a cluster name other than", exitUsage},
 		{"restore " + nowhere + " --from file:///x --of shop --as y --node a", "specify the recovery target", exitUsage},
 		{"restore " + nowhere + " --from file://" + nowhere + " --of shop --as y --node a --latest", "there is no archive", exitError},
+		{"restore " + nowhere + " --from file://" + nowhere + " --of shop --as y --node a --latest --generation 1", "there is no archive", exitError},
 		{"backup list --from file://" + nowhere + " --of shop", "there is no archive", exitError},
 		{"backup check --from ftp://x --of shop", "want file:///path, s3://", exitError},
 		{"backup expire --keep 0 --from file:///x --of shop", "at least 1", exitUsage},

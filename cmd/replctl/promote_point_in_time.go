@@ -20,6 +20,7 @@ import (
 func (a *app) callPromote(ctx context.Context, c *admin.Client, req admin.PromoteRequest) (admin.PromoteResult, error) {
 	out, err := admin.Promote.Call(ctx, c, req, a.showProgress)
 	if req.Ago != "" && admin.CodeOf(err) == admin.CodeUsage && strings.Contains(err.Error(), `"ago"`) {
+		fmt.Fprintln(a.err, "warning: the node runs an older release, and does not compare a run with its plan")
 		req.Ago = ""
 		return a.callPromote(ctx, c, req)
 	}

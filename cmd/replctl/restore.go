@@ -68,8 +68,8 @@ With --as, DIR becomes the only node of a new cluster, which cannot join the old
 Start it with that name in its configuration. Additional groups go to DIR/group-NAME. With --group,
 DIR is the directory of that group. A group that is left out does not start empty.
 
-You can interrupt and repeat the command. It then reuses the files that it has downloaded, which a
-running node keeps for a day. A node does not start in a partly restored directory.
+You can interrupt and repeat the command. It reuses the download of the group that it was building.
+A node does not start in a partly restored directory.
 The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
 
 ` + archiveHelp,
@@ -209,6 +209,11 @@ func (a *app) restoreNode(
 	o.HasPartialImport = func(v *kv.ReadView) (bool, error) { return migrate.CopyHasPartialImport(v) }
 	out, err := plan.Run(ctx, o)
 	if len(out.Groups) > 0 {
+		if mistake != nil { // there is one group, and its JSON has no mistake
+			out.Warnings = append(out.Warnings, mistake.Unsearched...)
+			out.Groups[0] = out.Result
+			mistake.Unsearched = nil
+		}
 		err = cmp.Or(a.emit(out, func(w io.Writer) {
 			for _, r := range out.Groups {
 				restoreText(w, r, latest)

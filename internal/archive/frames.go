@@ -62,7 +62,10 @@ func (a *Archive) Frames(ctx context.Context, path []ReplayStep) Frames {
 	return Checked(ctx, func(from wal.Position, fn func(*wal.Frame) error) error {
 		at := from.LSN
 		for i := sort.Search(len(path), func(i int) bool { return path[i].To > at }); i < len(path); i++ {
-			if start := path[i].start(); start.LSN > at {
+			switch start := path[i].start(); {
+			case start.LSN > at && i > 0 && path[i-1].End.Epoch != path[i].End.Epoch:
+				return &MissingError{start, fmt.Errorf("%w; a promotion may have discarded earlier records", errNoChunk(start))}
+			case start.LSN > at:
 				return &MissingError{start, errNoChunk(start)}
 			}
 			err := a.readStep(ctx, path[i], fn)

@@ -27,6 +27,12 @@ func splitAtGaps(chunks []Chunk, from wal.Position, epoch wal.Epoch) (parts [][]
 	}
 }
 
+// EndBeforeGap returns how far the log after from leads without a gap.
+func EndBeforeGap(chunks []Chunk, from wal.Position, epoch wal.Epoch) wal.Position {
+	parts, _ := splitAtGaps(chunks, from, epoch) // another history leads nowhere
+	return lastChunkEnd(parts[0], from)
+}
+
 // pathTo is like [ReplayPath], but if to is not 0, the path may end at a gap after that LSN. Each
 // later gap must have the same epoch on both sides, because one epoch has only one history (R2).
 // Otherwise the records before it may have been discarded.

@@ -237,7 +237,7 @@ func (g *builder) bindPromoter() {
 		history:        g.History,
 		importer:       g.importer,
 		now:            g.clocks.Now,
-		plans:          &plannedTargets{byTarget: map[string]plannedTarget{}},
+		events:         g.events,
 		status:         g.status,
 		logger:         g.logger,
 	}

@@ -19,6 +19,7 @@ import (
 	"repld/internal/group/store"
 	"repld/internal/group/syncset"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
 	"repld/internal/operate/hooks"
 	"repld/wal"
 )
@@ -61,7 +62,7 @@ type promoter struct {
 	history        *history.History
 	importer       Importer
 	now            func() time.Time // the agreed time
-	plans          *plannedTargets
+	events         *events.Log
 	status         *api.Reporter
 	logger         *slog.Logger
 }

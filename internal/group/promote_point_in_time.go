@@ -5,9 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"sync"
+	"log/slog"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"repld/failover"
 	"repld/internal/archive"
@@ -15,6 +16,7 @@ import (
 	"repld/internal/group/promoteplan"
 	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/events"
 	"repld/internal/recovery"
 	"repld/wal"
 )
@@ -78,7 +80,7 @@ func (p *promotion) findTarget(ctx context.Context) (*promoteplan.Target, error)
 		err = p.checkFound(t, s, applied.LSN)
 	}
 	if err == nil {
-		err = p.plans.check(p.req, s.LSN)
+		err = p.checkAgainstPlan(s.LSN)
 	}
 	if err != nil {
 		return nil, err
@@ -162,6 +164,9 @@ func (p *promotion) checkFound(t recovery.Target, s *recovery.Search, applied wa
 	case byTime && s.LSN == 0:
 		return refusal.UsageError(failover.ReasonTargetNotReached,
 			name+" has no record from before the target time", "choose a later target")
+	case t.Time.After(p.now().Add(archive.FutureSlack)):
+		return refusal.UsageError(failover.ReasonTargetNotReached, "the target time is in the future",
+			fmt.Sprint("check its time zone; to keep all records, use --to-lsn ", s.LSN))
 	case byTime && s.Time.IsZero():
 		fact = fmt.Sprintf("%s cannot tell whether its state at LSN %d is older than the target time", name, applied)
 		remedy = fmt.Sprintf("use --to-lsn %d if it is, or else %s", applied, remedy)
@@ -207,35 +212,32 @@ func (p *promotion) finishRollback(r *admin.PromoteResult) error {
 	return nil
 }
 
-// plannedTargets holds the last plan for each target that was given as a duration before now.
-type plannedTargets struct {
-	sync.Mutex
-	byTarget map[string]plannedTarget
-}
-
-type plannedTarget struct {
-	lsn  wal.LSN
-	made time.Time
-}
-
-// check remembers a plan that the operator sees, and refuses a run that would keep more than it.
-func (all *plannedTargets) check(req admin.PromoteRequest, lsn wal.LSN) error {
-	ago, err := time.ParseDuration(req.Ago)
+// checkAgainstPlan records a plan with a relative time in the journal, which survives a restart. It
+// refuses a run that would keep more than such a plan, unless the node has been promoted since.
+func (p *promotion) checkAgainstPlan(lsn wal.LSN) error {
+	ago, err := time.ParseDuration(p.req.Ago)
 	if err != nil {
 		return nil // the target does not move
 	}
-	all.Lock()
-	defer all.Unlock()
-	maps.DeleteFunc(all.byTarget, func(_ string, p plannedTarget) bool { return time.Since(p.made) > recovery.PlanLifetime })
-	key := ago.String() + " " + req.Before
-	switch planned, found := all.byTarget[key]; {
-	case !req.AcceptCut:
-		all.byTarget[key] = plannedTarget{lsn, time.Now()}
-	case found && lsn > planned.lsn:
-		fact := fmt.Sprintf("%s ago meant LSN %d in the plan, and would now also keep the records up to LSN %d",
-			req.Ago, planned.lsn, lsn)
-		remedy := fmt.Sprintf("for the target of the plan, use --to-lsn %d", planned.lsn)
-		return refusal.Error(refusal.New(refusal.ReasonLaterThanPlan, fact, remedy))
+	// The journal must not name keys.
+	target := fmt.Sprintf("%s-%x", ago, xxhash.Sum64String(p.req.Before))
+	if !p.req.AcceptCut {
+		p.events.Record(events.Plan, "rollback planned", slog.String("plan", target), slog.String("to", fmt.Sprint(lsn)))
+		return nil
 	}
-	return nil
+	planned := lsn
+	journal, _ := p.events.Since(0, 0)
+	for _, e := range journal {
+		if e.AttrText("plan") == target && time.Since(e.Time) < recovery.PlanLifetime {
+			_, _ = fmt.Sscan(e.AttrText("to"), &planned) // written above
+		} else if e.Kind == events.Role && e.AttrText("new") == admin.RoleActive {
+			planned = lsn
+		}
+	}
+	if lsn <= planned || p.req.After > planned {
+		return nil
+	}
+	fact := fmt.Sprintf("%s ago meant LSN %d in the plan, and would now keep the records up to LSN %d", p.req.Ago, planned, lsn)
+	remedy := fmt.Sprintf("for the target of the plan, use --to-lsn %d; for the later one, repeat the plan", planned)
+	return refusal.Error(refusal.New(refusal.ReasonLaterThanPlan, fact, remedy))
 }

@@ -34,9 +34,9 @@ func TestGlob(t *testing.T) {
 func TestDeletionsNameTheirCause(t *testing.T) {
 	l := testlog.New(t, time.Now())
 	l.Add(time.Now(), func(x *kv.Txn) error { // a flush of the only database is a clear
- x.Select(1)
- return testlog.Set("other")(x)
-})
+		x.SelectDB(1)
+		return testlog.Set("other")(x)
+	})
 	for cause, edit := range map[string]testlog.Edit{
 		"":         testlog.Del("k"),
 		"expiry":   testlog.Del("k", (*kv.Txn).MarkExpiry),

@@ -237,3 +237,30 @@ func TestDrillKilled(t *testing.T) {
 		})
 	}
 }
+
+// A drill copies only the records that the state lacks, and needs space only for those.
+func TestDrillNeedsSpaceForUnappliedLog(t *testing.T) {
+	realClocks(t)
+	c := startThreeNodes(t, func(name string, o *Options) {
+		laggedC(name, o)
+		o.Objectives.RTO = time.Minute
+		o.WAL.SegmentSize = 256 << 10
+		o.FS = nearlyFullFS{o.FS}
+	})
+	for range 20 {
+		value := make([]byte, 100<<10)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(value) // it never fails
+		c.nodes["a"].mustPut(t, "k", string(value))
+	}
+	c.waitSettled("a")
+	c.nodes["b"].runDrillUntilPassed(t)
+	if _, err := c.nodes["c"].runDrill(t); !strings.Contains(fmt.Sprint(err), "not enough disk space") {
+		t.Errorf("on the lagged standby: %v", err)
+	}
+}
+
+type nearlyFullFS struct{ vfs.FS }
+
+func (nearlyFullFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: 3 << 20, TotalBytes: 8 << 20}, nil
+}

@@ -135,7 +135,7 @@ func TestPromotionRefusesDoubtfulTargets(t *testing.T) {
 		l.Add(at(21), testlog.Del("u:2"))
 		l.Add(at(30), func(x *kv.Txn) error { return x.StoreSetting("import", "{}") })
 		l.Add(at(40), func(x *kv.Txn) error { return x.DropSetting("import") })
-		l.Add(at(50), testlog.Del("s", (*kv.Txn).MarkExpiry))
+		l.Add(at(50), testlog.Del("s", (*kv.Txn).MarkExpiry), testlog.Set("u:3"))
 		z, _ := heldStandby(t, l, 3, len(l.Frames))
 		for _, c := range []struct {
 			req          request
@@ -150,6 +150,10 @@ func TestPromotionRefusesDoubtfulTargets(t *testing.T) {
 			{request{ToTime: new(at(20)), Ago: "10m"}, "", ""},
 			{request{ToTime: new(at(20)), Ago: "10m", AcceptCut: true}, "", ""},
 			{request{ToTime: new(at(21)), Ago: "600s", AcceptCut: true}, "later-than-plan", "--to-lsn 5"},
+			{request{ToTime: new(time.Now().Add(time.Hour))}, "target-not-reached", "--to-lsn 10"},
+			{request{ToLSN: 10}, "", ""},
+			{request{Before: "ANY u:*", Ago: "1h"}, "", ""},
+			{request{Before: "ANY u:*", Ago: "1h", After: 6, AcceptCut: true}, "", ""},
 			{request{ToLSN: 5, AcceptCut: true}, "", ""},
 			{request{ToTime: new(at(21)), Ago: "9m", AcceptCut: true}, "", ""},
 		} {
@@ -159,6 +163,23 @@ func TestPromotionRefusesDoubtfulTargets(t *testing.T) {
 			if admin.ReasonOf(err) != c.reason || r.Allowed != (c.reason == "") || !strings.Contains(said, c.says) {
 				t.Errorf("%+v: %s", c.req, said)
 			}
+		}
+	})
+}
+
+func TestPlanOfRollbackSurvivesRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startThreeNodes(t, laggedC)
+		c.nodes["a"].mustSet("good")
+		c.waitSettled("a")
+		c.nodes["c"].mustPromote(admin.PromoteRequest{ToTime: new(time.Now()), Ago: "0s", Plan: true})
+		c.stop("c")
+		c.start("c")
+		c.nodes["a"].del(t, "good")
+		c.waitSettled("a")
+		_, err := c.nodes["c"].promote(admin.PromoteRequest{ToTime: new(time.Now()), Ago: "0s", AcceptCut: true})
+		if admin.ReasonOf(err) != "later-than-plan" {
+			t.Errorf("got %v", err)
 		}
 	})
 }

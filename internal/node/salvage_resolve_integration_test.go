@@ -133,7 +133,7 @@ func testResolutions(t *testing.T) {
 				t.Errorf("%s after --resolve %q: got %b, want %b", k.name, req.Resolve, got, want)
 			}
 		}
-		n.group.History.PartBytes = 16 << 10
+		n.group.Salvage.PartBytes = 16 << 10
 	}
 	for _, k := range keys {
 		beganAgain := k.steps[0] != "" && k.steps[1] == "Xww" && !strings.HasPrefix(k.name, "shared")

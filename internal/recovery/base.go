@@ -61,7 +61,9 @@ func Download(
 			return nil
 		}
 		nextCheck = have + BatchBytes // others write to the disk too
-		return o.CheckSpace(b.TotalSize() - have)
+		needed := b.TotalSize() - have + o.Margin
+		o.Margin = 0
+		return o.CheckSpace(needed)
 	})
 	if errors.Is(err, snapshot.ErrNoSpace) {
 		return errors.Join(err, o.FS.RemoveAll(o.Dir))

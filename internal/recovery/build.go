@@ -25,9 +25,10 @@ const (
 
 // Options say where a state is built, and with which resources.
 type Options struct {
-	FS    vfs.FS
-	Dir   string // of the state; its parent must exist
-	Leave int64  // bytes of disk space that must remain free
+	FS     vfs.FS
+	Dir    string // of the state; its parent must exist
+	Leave  int64  // bytes of disk space that must remain free
+	Margin int64  // further bytes that must be free when a download begins
 	// MemTableBytes is the size of each of two memtables. The default of 8 MiB suits a node.
 	MemTableBytes int64
 	LogEnd        wal.LSN      // for Progress, if the target is no LSN; 0 if unknown
@@ -70,10 +71,10 @@ func Build(ctx context.Context, o Options, base Base, log archive.Frames, t Targ
 
 // Open opens the state in o.Dir. written is the time of its last record, or zero.
 func Open(o Options, written time.Time) (*State, error) {
-	memory := cmp.Or(o.MemTableBytes, 8<<20)
+	o.MemTableBytes = cmp.Or(o.MemTableBytes, 8<<20)
 	store, err := kv.Open(kv.Options{
-		FS: o.FS, Dir: o.Dir, CacheBytes: min(memory, 16<<20), MemTableBytes: memory, MemTables: 2,
-		StallLimit: stallLimit, Logger: o.Logger,
+		FS: o.FS, Dir: o.Dir, CacheBytes: min(o.MemTableBytes, 16<<20), MemTableBytes: o.MemTableBytes,
+		MemTables: 2, StallLimit: stallLimit, Logger: o.Logger,
 	})
 	if err != nil {
 		return nil, err
@@ -149,8 +150,9 @@ func readKept(log archive.Frames, s *Search, fn func(*wal.Frame) error) (err err
 
 func (s *State) applyAll(queue <-chan []*wal.Frame, end wal.LSN) error {
 	report, from := s.o.Progress.Throttled(), s.Point.LSN
+	var size int64 // of the records that may be only in memory
 	for frames := range queue {
-		var size int64
+		size = min(size, 2*s.o.MemTableBytes)
 		for _, f := range frames {
 			size += f.Size()
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv"
+	"repld/snapshot"
 	"repld/test/support/faultfs"
 )
 
@@ -53,4 +54,14 @@ func TestProgressIsThrottled(t *testing.T) {
 			t.Errorf("reported %v", got)
 		}
 	})
+}
+
+// Each batch would fit, but they are written together.
+func TestSpaceCheckCountsUnflushedRecords(t *testing.T) {
+	l, disk := newLog(t, make([]int64, 3*batchFrames)...), faultfs.NewDisk()
+	disk.SetCapacity(2 * batchFrames * l.Frames[batchFrames].Size())
+	_, err := Build(t.Context(), Options{FS: disk, Dir: "/state"}, Empty(), framesOf(t.Context(), l.Frames...), Target{})
+	if !errors.Is(err, snapshot.ErrNoSpace) {
+		t.Errorf("got %v", err)
+	}
 }

@@ -20,6 +20,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/operate/admin"
 	"repld/internal/restore/builder"
+	"repld/internal/restore/copies"
 	"repld/snapshot"
 	"repld/test/support/faultfs"
 	"repld/test/support/testlog"
@@ -174,4 +175,36 @@ func TestRestoreChecksSpaceBeforeItDownloads(t *testing.T) {
 	disk.SetCapacity(1 << 30)
 	_, err := builder.Run(t.Context(), o)
 	must(t, err)
+}
+
+// With --epoch, the restore would end at the gap, and lack writes from before the target.
+func TestTimeInAGapBetweenEpochsNamesTheLastLSN(t *testing.T) {
+	l := eightRecords(t)
+	later, err := wal.EncodeFrame(l.End(), wal.FrameOptions{Epoch: 2, Time: time.Unix(90, 0)}, []wal.Record{{Kind: wal.KindMark}})
+	must(t, err)
+	o := copyOptions(l.Archive(t.TempDir(), append(l.Frames[:4], later)...))
+	for second, remedy := range map[int64]string{35: "use --epoch 1", 55: "use --to-lsn 4"} {
+		o.ToTime = time.Unix(second, 0)
+		if _, err := builder.Run(t.Context(), o); !strings.Contains(fmt.Sprint(err), remedy) {
+			t.Errorf("second %d: %v", second, err)
+		}
+	}
+	o.ToTime = time.Unix(35, 0)
+	o.Epoch = 1
+	if r, err := builder.Run(t.Context(), o); err != nil || r.Position.LSN != 3 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
+func TestInterruptedPlanCanBeRepeated(t *testing.T) {
+	l := eightRecords(t)
+	o := copyOptions(l.Archive(t.TempDir(), l.Frames...))
+	o.InPlace = true
+	o.Plan = filepath.Join(o.Dir, copies.PlanningName)
+	for _, want := range []error{context.Canceled, nil} {
+		o.BeforeInstall = func(builder.Result) error { return want }
+		if _, err := builder.Run(t.Context(), o); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
 }

@@ -134,7 +134,7 @@ func (g *runningGroup) checkAgainstPlan(ctx context.Context, plans []admin.Resto
 			plan = p
 		}
 	}
-	if g.o.Plan || plan.Made.IsZero() {
+	if g.o.Plan || plan.Made.IsZero() || g.o.After > plan.Target.ToLSN {
 		return nil
 	}
 	flag, planned := "--to-time", plan.Target.ToTime

@@ -82,7 +82,7 @@ func (r *GroupResult) setBranch(b admin.Branch) (err error) {
 		r.Replayed = uint64(r.Position.LSN - r.From.LSN)
 		b.Completed = nil
 	}
-	if b.Whole {
+	if b.Whole && b.Target.Epoch == 0 {
 		r.Ends = time.Time{}
 	}
 	if b.Members != nil {

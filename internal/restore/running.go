@@ -317,8 +317,8 @@ func (g *runningGroup) prepareLocally(ctx context.Context) (err error) {
 	if err := g.checkMovedTarget(ctx); err != nil {
 		return err
 	}
-	g.copy.Reserve = CopyOverhead(g.o.Process, g.config)
-	st, _ := g.status(ctx) // a group that is closed has no alarms
+	g.copy.Reserve = int64(g.o.Process.Disk.Reserve) // below it, the node drops its checkpoints
+	st, _ := g.status(ctx)                           // a group that is closed has no alarms
 	g.chooseLocalStates(st.Nodes)
 	built, err := g.build(ctx, g.dirs.Restoring())
 	if err != nil {

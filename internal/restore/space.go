@@ -6,17 +6,9 @@ import (
 	"strings"
 
 	"repld/internal/base/bytesize"
-	"repld/internal/group/diskspace"
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/config"
 )
-
-// CopyOverhead returns the disk space that a node needs beside a restored copy of the group c: its
-// own headroom, and a segment of the new log.
-func CopyOverhead(process, c *config.Config) int64 {
-	return diskspace.Headroom(int64(process.Disk.Reserve)) + int64(c.WAL.SegmentSize)
-}
 
 // SpaceShortage describes a member that cannot hold its restored copies beside the former ones.
 type SpaceShortage struct {

@@ -46,11 +46,6 @@ type stoppedGroup struct {
 
 func (g *stoppedGroup) isOwn() bool { return g.restoredBy == g.config.Node }
 
-// staging returns where the copy is built. The data directory may be a file system of its own.
-func (g *stoppedGroup) staging() string {
-	return filepath.Join(g.dirs.Data, filepath.Base(g.dirs.Restoring()))
-}
-
 // Stopped leaves copies and their requests in the directories of a stopped node. It moves no data
 // until every group has passed its checks, and can be interrupted and repeated at any point.
 func Stopped(ctx context.Context, o Options, scope Scope) (Result, error) {
@@ -140,7 +135,7 @@ func (r *stoppedRun) build(ctx context.Context, g *stoppedGroup) error {
 	_, compared := r.hidden[aclPath]
 	switch {
 	case r.Plan:
-		g.copy.Reserve = CopyOverhead(r.Process, g.config)
+		g.copy.Reserve = int64(r.Process.Disk.Reserve)
 		err := g.withScratch(buildIn)
 		g.result.Node = g.restoredBy
 		r.out.Groups = append(r.out.Groups, g.result)
@@ -149,7 +144,7 @@ func (r *stoppedRun) build(ctx context.Context, g *stoppedGroup) error {
 		if err := builder.MarkOmitted(r.FS, g.dirs.Data); err != nil {
 			return err
 		}
-		return buildIn(g.staging())
+		return buildIn(g.dirs.Staging())
 	case aclPath != "" && !compared:
 		return g.withScratch(buildIn)
 	}
@@ -224,7 +219,7 @@ func (r *stoppedRun) replace() error {
 func (r *stoppedRun) replaceGroup(g *stoppedGroup) (err error) {
 	var aside string
 	if g.isOwn() {
-		aside, err = builder.Install(g.copy, g.staging())
+		aside, err = builder.Install(g.copy, g.dirs.Staging())
 	} else {
 		g.copy.Files = nil
 		aside, err = builder.Vacate(g.copy)
@@ -256,7 +251,7 @@ func (r *stoppedRun) cleanUp() {
 		return
 	}
 	for _, g := range r.groups {
-		_ = g.discard(g.staging())
+		_ = g.discard(g.dirs.Staging())
 		_ = builder.InheritOwner(g.dirs.Data)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/base/sleep"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/replicate"
@@ -49,10 +50,7 @@ func (h *Handlers) askForOutcome(ctx context.Context, r admin.PromoteResult, cau
 			// The first answer may have overtaken the request.
 			return r, fmt.Errorf("%w; %s has not taken over, and %s is now %s", cause, r.Node, h.Settings.Node, h.Self.Role())
 		}
-		select {
-		case <-time.After(outcomePollInterval):
-		case <-ctx.Done():
-		}
+		sleep.AtMost(ctx, outcomePollInterval, nil)
 	}
 	return r, &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("%v; the outcome is unknown: see replctl status", cause)}
 }

@@ -14,8 +14,8 @@ import (
 // copyOptions returns the options for a copy of a backup in a directory of the group. It needs the
 // same space as a snapshot from the active.
 func (o *Options) copyOptions(dir string, b archive.Backup) recovery.Options {
-	leave := snapshot.SpaceNeeded(b.TotalSize(), o.Headroom) - b.TotalSize()
-	return recovery.Options{FS: o.FS, Dir: o.Store.Path(dir), Leave: leave, Logger: o.Logger}
+	margin := snapshot.SpaceNeeded(b.TotalSize(), 0) - b.TotalSize()
+	return recovery.Options{FS: o.FS, Dir: o.Store.Path(dir), Leave: o.Headroom, Margin: margin, Logger: o.Logger}
 }
 
 // installDownload makes the backup in [datadir.Incoming] the state of this node.

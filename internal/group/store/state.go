@@ -166,11 +166,8 @@ func (s *State) open(incoming string, prepare func(wal.Position) error) error {
 		if err := fs.RemoveAll(s.options.Dir); err != nil {
 			return fmt.Errorf("remove old state: %w", err)
 		}
-		if err := fs.Rename(incoming, s.options.Dir); err != nil {
+		if err := durable.Rename(fs, incoming, s.options.Dir); err != nil {
 			return fmt.Errorf("install snapshot: %w", err)
-		}
-		if err := durable.SyncDir(fs, fs.PathDir(s.options.Dir)); err != nil {
-			return err
 		}
 	}
 	if err := s.loadWrong(); err != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"repld/internal/base/quiesce"
+	"repld/internal/base/sleep"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
@@ -280,10 +281,7 @@ func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait float64
 		case silence > 0 && time.Since(heard) > silence:
 			return admin.NodeDigest{Node: node, Error: fmt.Sprintf("no digest within %s: %v", silence, err)}
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-		}
+		sleep.AtMost(ctx, 50*time.Millisecond, nil)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"repld/internal/base/sleep"
 	"repld/internal/kv"
 )
 
@@ -21,10 +22,7 @@ func (s *Sequencer) ClientDelay() time.Duration { return time.Duration(s.clientD
 // delayClient waits for ClientDelay, or until ctx ends.
 func (s *Sequencer) delayClient(ctx context.Context) {
 	if d := s.ClientDelay(); d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
+		sleep.AtMost(ctx, d, nil)
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/group/diskspace"
 	"repld/internal/node"
 	"repld/internal/operate/aclfile"
 	"repld/internal/operate/admin"
@@ -31,7 +32,7 @@ func (p *Process) restoreOptions(process, c *config.Config, logger *slog.Logger)
 	return sealing.Options{
 		Dirs: restore.DirsOf(vfs.Default, c), Cluster: c.Cluster,
 		DiskReserve: int64(process.Disk.Reserve), Logger: logger, Wake: func() {},
-		CopyOverhead: restore.CopyOverhead(process, c),
+		CopyOverhead: diskspace.Headroom(int64(process.Disk.Reserve)) + int64(c.WAL.SegmentSize),
 		ACLFile:      aclPath, ApplyDelay: c.ApplyDelay,
 		DisableUsers: func(names []string) error {
 			p.editingACL.Lock()

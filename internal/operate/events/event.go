@@ -33,6 +33,7 @@ const (
 	Security  Kind = "security"      // certificates or logins were loaded, refused or reverted
 	Verified  Kind = "verified"      // a consistency check finished or found a mismatch
 	Drill     Kind = "drill"         // a failover drill ran on the node
+	Plan      Kind = "plan"          // a rollback to a relative time was planned
 	Dropped   Kind = "dropped"       // earlier events could not be written; includes their number
 )
 

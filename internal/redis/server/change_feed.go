@@ -29,9 +29,6 @@ func (s *Server) initFeed() {
 	}
 }
 
-// Feed returns the group's change feed, or nil if there is no log.
-func (s *Server) Feed() *feed.Feed { return s.feed }
-
 const errForeignFeedID = "ERR this id is not from this group. After a reshard, read the old feed to its end, " +
 	"which names the id at which to continue"
 

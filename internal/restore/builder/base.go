@@ -1,6 +1,7 @@
 package builder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"repld/internal/archive"
 	"repld/internal/kv"
 	"repld/internal/recovery"
-	"repld/snapshot"
 	"repld/wal"
 )
 
@@ -30,17 +30,14 @@ func (r *restorer) pathFrom(ctx context.Context, b archive.Base) ([]archive.Repl
 
 // pathBeforeGap returns the log up to the first gap after a backup, if it passes the target time.
 func (r *restorer) pathBeforeGap(ctx context.Context, b archive.Base) ([]archive.ReplayStep, error) {
-	path, err := r.Archive.VerifiedReplayPath(ctx, b.Chunks, b.Position, b.Position.LSN+1, r.Epoch)
-	if err != nil {
-		return nil, err
-	}
-	end := path[len(path)-1].End
+	end := archive.EndBeforeGap(b.Chunks, b.Position, r.Epoch)
 	written, err := r.Archive.TimeOf(ctx, b.Chunks, end)
 	if err == nil && !written.After(r.ToTime) {
 		return nil, fmt.Errorf("%w: the records before it end at %s, before the target; to restore those, "+
 			"use --to-lsn %d", archive.ErrGap, written.UTC().Format(time.RFC3339Nano), end.LSN)
 	}
-	return path, err
+	path, pathErr := r.Archive.VerifiedReplayPath(ctx, b.Chunks, b.Position, b.Position.LSN+1, r.Epoch)
+	return path, cmp.Or(pathErr, err)
 }
 
 // buildFromLocal builds the state from a local one, and reports whether it has succeeded. The
@@ -68,7 +65,7 @@ func (r *restorer) buildFromLocal(ctx context.Context, b archive.Base, path []ar
 }
 
 func (r *restorer) buildFromBackup(ctx context.Context, b archive.Base, path []archive.ReplayStep) error {
-	if r.Planned != "" {
+	if r.Planned != "" && ctx.Err() == nil {
 		if err := r.fs().RemoveAll(r.Planned); err != nil {
 			return err
 		}
@@ -80,9 +77,7 @@ func (r *restorer) buildFromBackup(ctx context.Context, b archive.Base, path []a
 	base := recovery.Backup(r.Archive, b.Backup)
 	download := base.Fill
 	base.Fill = func(ctx context.Context, o recovery.Options) error {
-		err := download(ctx, o)
-		r.downloadFailed = err != nil && !archive.IsLasting(err) && !errors.Is(err, snapshot.ErrNoSpace)
-		if err != nil {
+		if err := download(ctx, o); err != nil {
 			return err
 		}
 		return r.checkRows(ctx, b)
@@ -95,6 +90,7 @@ func (r *restorer) build(
 	ctx context.Context, base recovery.Base, path []archive.ReplayStep, downloaded []archive.File,
 ) (err error) {
 	o := r.stateOptions()
+	r.withoutBackup = downloaded == nil || r.result.Local != ""
 	o.LogEnd = archive.PathEnd(path, base.Position)
 	target := recovery.Target{LSN: r.ToLSN, Time: r.ToTime}
 	if r.state, err = recovery.Build(ctx, o, base, r.Archive.Frames(ctx, path), target); err != nil {

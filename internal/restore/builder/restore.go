@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -17,6 +18,7 @@ import (
 	"repld/failover"
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
+	"repld/internal/base/durable"
 	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
 	"repld/internal/recovery"
@@ -143,10 +145,17 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if err != nil {
 		return r.result, err
 	}
-	err = r.run(ctx)
-	interrupted := err != nil && (ctx.Err() != nil || r.downloadFailed)
-	if !interrupted || r.result.Backup == "" {
+	if r.InPlace {
+		_ = InheritOwner(r.Dir) // so that the node can delete what a kill leaves
+		err = r.fs().RemoveAll(r.path(copies.PlanningName))
+	}
+	if err == nil {
+		err = r.run(ctx)
+	}
+	if !r.canResumeAfter(ctx, err) {
 		err = errors.Join(err, r.fs().RemoveAll(r.path(datadir.Staging)))
+	} else if !r.InPlace {
+		err = fmt.Errorf("%w; repeat the command, or delete its download in %s", err, r.path(datadir.Staging))
 	}
 	err = errors.Join(err, lock.Close())
 	r.result.Seconds = time.Since(r.began).Seconds()
@@ -155,13 +164,20 @@ func Run(ctx context.Context, o Options) (Result, error) {
 
 type restorer struct {
 	Options
-	result         Result
-	began          time.Time
-	id             datadir.Identity
-	dir            string // the group's directory under datadir.Staging
-	state          *recovery.State
-	backupEpoch    wal.Epoch // the highest of any backup
-	downloadFailed bool      // for a reason that need not last
+	result        Result
+	began         time.Time
+	id            datadir.Identity
+	dir           string // the group's directory under datadir.Staging
+	state         *recovery.State
+	backupEpoch   wal.Epoch // the highest of any backup
+	withoutBackup bool      // the staged state has not been downloaded
+}
+
+// canResumeAfter reports whether a repeated run may succeed with the files that this one leaves.
+func (r *restorer) canResumeAfter(ctx context.Context, err error) bool {
+	isFull := errors.Is(err, snapshot.ErrNoSpace) || errors.Is(err, syscall.ENOSPC)
+	passing := ctx.Err() != nil || (r.state == nil && !archive.IsLasting(err) && !isFull)
+	return err != nil && passing && !r.withoutBackup && durable.DirBytes(r.fs(), r.stateOptions().Dir) > 0
 }
 
 // run restores from the newest backup that leads to the target.

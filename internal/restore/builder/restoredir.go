@@ -78,7 +78,7 @@ func (r *restorer) createStaging() error {
 		}
 	}
 	r.dir = r.path(datadir.Staging, datadir.Groups, r.Group)
-	err = durable.MakeDir(fs, r.dir)
+	err = durable.MakeDir(fs, r.stateOptions().Dir)
 	// Of an earlier run, only the files of the state stay. A download verifies and reuses them.
 	for kept := r.stateOptions().Dir; err == nil && kept != r.path(datadir.Staging); kept = filepath.Dir(kept) {
 		err = durable.RemoveOthers(fs, filepath.Dir(kept), func(name string) bool { return name == filepath.Base(kept) })

@@ -30,9 +30,13 @@ func (d Dirs) State(dir string) string { return filepath.Join(d.Files(dir), data
 func (d Dirs) Prepared() string { return d.Restoring() + ".standby" }
 
 // Planning returns the directory in [Dirs.Restoring] in which a plan leaves its state.
-func (d Dirs) Planning() string {
-	return filepath.Join(d.Restoring(), datadir.RestoringPrefix+"plan")
-}
+func (d Dirs) Planning() string { return filepath.Join(d.Restoring(), PlanningName) }
+
+// PlanningName is the last element of [Dirs.Planning].
+const PlanningName = datadir.RestoringPrefix + "plan"
+
+// Staging returns where a stopped node's copy is built. Data may be a file system of its own.
+func (d Dirs) Staging() string { return filepath.Join(d.Data, filepath.Base(d.Restoring())) }
 
 // Planned returns the name that [Dirs.Planning] gets when the copy of the plan is discarded.
 func (d Dirs) Planned() string { return d.Restoring() + ".plan" }

@@ -120,7 +120,8 @@ func (s *Service) runExpiry(ctx context.Context) {
 func (s *Service) hasKeptState() bool {
 	planned, _ := durable.Exists(s.o.FS, s.o.Planned())
 	prepared, _ := durable.Exists(s.o.FS, s.o.Prepared())
-	return planned || prepared || builder.IsInterrupted(s.o.FS, s.o.Restoring())
+	return planned || prepared || builder.IsInterrupted(s.o.FS, s.o.Restoring()) ||
+		builder.IsInterrupted(s.o.FS, s.o.Staging())
 }
 
 func (s *Service) expireStates(ctx context.Context, now time.Time) error {
@@ -139,8 +140,10 @@ func (s *Service) expireStates(ctx context.Context, now time.Time) error {
 	if expired(s.o.Planned(), "") {
 		err = s.o.FS.RemoveAll(s.o.Planned())
 	}
-	if dir := s.o.Restoring(); expired(dir, "") && builder.IsInterrupted(s.o.FS, dir) {
-		err = errors.Join(err, copies.Discard(s.o.FS, dir)) // unless the command still runs
+	for _, dir := range []string{s.o.Restoring(), s.o.Staging()} {
+		if expired(dir, "") && builder.IsInterrupted(s.o.FS, dir) {
+			err = errors.Join(err, copies.Discard(s.o.FS, dir)) // unless the command still runs
+		}
 	}
 	return errors.Join(err, s.deletePrepared(func(history string) bool {
 		return expired(filepath.Join(s.o.Prepared(), history), history)
