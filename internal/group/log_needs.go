@@ -14,7 +14,9 @@ func (g *Group) firstLSNForArchive() (wal.LSN, bool) {
 		return lsn, true
 	}
 	mayTakeOver := g.o.Archive.Enabled() && !g.o.Ship.Enabled()
-	return g.Comparer.FirstUnarchivedLSN(), mayTakeOver && !g.Store.DiskLow() && !g.Store.DiskFull()
+	free, known := g.Store.FreeBytes()
+	hasRoom := !known || free > int64(g.o.WAL.Retain+g.o.Disk.Reserve)
+	return g.Comparer.FirstUnarchivedLSN(), mayTakeOver && hasRoom && !g.Store.DiskFull()
 }
 
 // knowsLogNeeds reports whether this node knows which records all standbys and the archive still

@@ -2,8 +2,11 @@ package node
 
 import (
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
 	"repld/internal/operate/admin"
@@ -13,6 +16,8 @@ import (
 // R12, R26: a standby keeps the log that it would have to archive after a failover, within limits.
 func TestStandbyKeepsUnarchivedLog(t *testing.T) {
 	const retain = 256 << 10
+	var free atomic.Uint64
+	free.Store(1 << 30)
 	// write adds about size bytes to the log.
 	write := func(t *testing.T, c *cluster, size int) {
 		value := strings.Repeat("x", 16<<10)
@@ -37,6 +42,7 @@ func TestStandbyKeepsUnarchivedLog(t *testing.T) {
 		f := &faultyStore{Store: store}
 		f.noBackups.Store(true) // a backup would close a gap
 		c := runningPair(t, func(_ string, o *Options) {
+			o.FS = freeSpaceFS{o.FS, free.Load}
 			o.Archive.Store, o.Archive.Interval = f, 100*time.Millisecond
 			o.WAL.SegmentSize, o.WAL.Retain, o.WAL.Codec = retain/4, retain, "none"
 		})
@@ -60,6 +66,12 @@ func TestStandbyKeepsUnarchivedLog(t *testing.T) {
 			t.Errorf("the archive has a gap up to LSN %d", gap)
 		}
 	})
+	bubble.Run(t, "little space", func(t *testing.T) {
+		c, _ := beginOutage(t)
+		free.Store(retain)
+		defer free.Store(1 << 30)
+		expectTrimmedTo(t, c, retain)
+	})
 	bubble.Run(t, "limits", func(t *testing.T) {
 		c, _ := beginOutage(t)
 		write(t, c, 2*retain)
@@ -67,4 +79,14 @@ func TestStandbyKeepsUnarchivedLog(t *testing.T) {
 		c.nodes["b"].group.Store.SetDiskFull(true)
 		expectTrimmedTo(t, c, retain)
 	})
+}
+
+// freeSpaceFS reports a chosen number of free bytes.
+type freeSpaceFS struct {
+	vfs.FS
+	free func() uint64
+}
+
+func (f freeSpaceFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: f.free(), TotalBytes: 2 * f.free()}, nil
 }

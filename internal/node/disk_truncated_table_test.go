@@ -35,6 +35,20 @@ func TestTruncatedTableIsDamage(t *testing.T) {
 		c.waitSettled("a")
 		c.expectSameState("a")
 	})
+	bubble.Run(t, "a standby keeps its files while no peer answers", func(t *testing.T) {
+		c := runningPair(t, shortLog)
+		c.nodes["a"].fillKeys(0, 120)
+		c.waitSettled("a")
+		stopAndTruncateTable(t, c, "b")
+		c.stop("a")
+		for range 3 {
+			c.start("b")
+			c.stop("b")
+		}
+		if len(filesOf(t, c.disks["b"], stateDir+".damaged", ".sst")) == 0 {
+			t.Error("the tables are gone")
+		}
+	})
 	bubble.Run(t, "a single node refuses to start and keeps its files", func(t *testing.T) {
 		c := newCluster(t, 0, shortLog, "a")
 		c.start()

@@ -245,7 +245,7 @@ func TestDrillNeedsSpaceForUnappliedLog(t *testing.T) {
 		laggedC(name, o)
 		o.Objectives.RTO = time.Minute
 		o.WAL.SegmentSize = 256 << 10
-		o.FS = nearlyFullFS{o.FS}
+		o.FS = freeSpaceFS{o.FS, func() uint64 { return 3 << 20 }}
 	})
 	for range 20 {
 		value := make([]byte, 100<<10)
@@ -257,10 +257,4 @@ func TestDrillNeedsSpaceForUnappliedLog(t *testing.T) {
 	if _, err := c.nodes["c"].runDrill(t); !strings.Contains(fmt.Sprint(err), "not enough disk space") {
 		t.Errorf("on the lagged standby: %v", err)
 	}
-}
-
-type nearlyFullFS struct{ vfs.FS }
-
-func (nearlyFullFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
-	return vfs.DiskUsage{AvailBytes: 3 << 20, TotalBytes: 8 << 20}, nil
 }

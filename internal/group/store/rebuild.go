@@ -73,12 +73,14 @@ func (s *Store) dropState(why error) error {
 			return errors.Join(why, err)
 		}
 	}
-	if found, err := durable.Exists(s.o.FS, s.Path(datadir.State)); err != nil {
-		return errors.Join(why, err)
+	found, err := durable.Exists(s.o.FS, s.Path(datadir.State))
+	if errors.Is(why, errNotReplaced) { // it is empty, and the quarantined one may be the last copy
+		err = s.o.FS.RemoveAll(s.Path(datadir.State))
 	} else if found {
-		if err := quarantineDir(s.o.FS, s.Path(datadir.State)); err != nil {
-			return errors.Join(why, err)
-		}
+		err = quarantineDir(s.o.FS, s.Path(datadir.State))
+	}
+	if err != nil {
+		return errors.Join(why, err)
 	}
 	s.State.current.Store(nil)
 	s.State.mu.Lock()
@@ -92,7 +94,7 @@ func (s *Store) dropState(why error) error {
 func (s *Store) rebuildState(why error) error {
 	start := s.Log.Start().LSN
 	if s.o.Alone && start > 0 {
-		err := fmt.Errorf("%w; it cannot be rebuilt, because the log starts after LSN %d and there is no peer: restore the data directory from a backup", why, start)
+		err := fmt.Errorf("%w; it cannot be rebuilt, because the log starts after LSN %d and there is no peer: restore the data directory from a backup (replctl restore DIR --whole-cluster --latest --force)", why, start)
 		damaged := s.Path(datadir.State + damagedSuffix)
 		if found, unknown := durable.Exists(s.o.FS, damaged); found || unknown != nil {
 			err = fmt.Errorf("%w, and keep %s until then: it holds the damaged state, which may be the only remaining copy", err, damaged)

@@ -133,7 +133,7 @@ func Open(o Options) (_ *Store, err error) {
 	s.Applier.limit, s.Applier.afterApply, s.Applier.beforeApply = o.Committed.LSN, o.AfterApply, o.BeforeApply
 	s.retention = &retention{log: s.Log, state: s.State, budget: o.LogBudget, truncateMu: s.truncateMu, needed: s.FirstNeededLSN, every: o.Trim, logger: o.Logger}
 	s.retention.prompt = o.TrimPromptly
-	s.retention.oldestSnapshot, s.retention.freeBytes = s.oldestSnapshot, s.freeBytes
+	s.retention.oldestSnapshot, s.retention.freeBytes = s.oldestSnapshot, s.FreeBytes
 	if err := s.openCheckpointRing(); err != nil {
 		return nil, err
 	}
@@ -217,8 +217,8 @@ func (s *Store) StateDiskBytes() int64 { return s.retention.stateBytes.Load() }
 // LogWriteRate returns the recent growth of the log in bytes per second.
 func (s *Store) LogWriteRate() int64 { return s.retention.writeRate.Load() }
 
-// freeBytes returns the free disk space beyond Options.Headroom, if it is known.
-func (s *Store) freeBytes() (int64, bool) {
+// FreeBytes returns the free disk space beyond Options.Headroom, if it is known.
+func (s *Store) FreeBytes() (int64, bool) {
 	u, err := s.o.FS.GetDiskUsage(s.o.Dir)
 	return int64(u.AvailBytes) - s.o.Headroom, err == nil
 }
