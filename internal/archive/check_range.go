@@ -47,7 +47,7 @@ func (c *rangeCheck) run(ctx context.Context, r *CheckReport, all []Backup) {
 		}
 	}
 	if current == 0 {
-		c.addCompleteLog(all)
+		c.addCompleteLog(ctx, all)
 	}
 	if len(c.ranges) > 0 {
 		r.From, r.To = c.ranges[0].From, c.ranges[0].To
@@ -59,7 +59,7 @@ const takeBackup = "run replctl backup create"
 
 // reportBrokenLog reports that the log does not continue the newest backup, and notes a gap.
 func (c *rangeCheck) reportBrokenLog(ctx context.Context, b Backup, err error) {
-	after, _ := traceReplayPath(c.chunks, b.Position, 0)
+	after, _ := ReplayPath(c.chunks, b.Position, 0)
 	if errors.Is(err, ErrGap) && len(after) > 0 {
 		_ = c.NoteGap(ctx, after[0].First-1) // the report has the problem in any case
 	}
@@ -68,8 +68,8 @@ func (c *rangeCheck) reportBrokenLog(ctx context.Context, b Backup, err error) {
 }
 
 // addCompleteLog adds the range of a log that needs no backup.
-func (c *rangeCheck) addCompleteLog(discarded []Backup) {
-	path, err := ReplayPath(c.chunks, wal.Position{}, 0)
+func (c *rangeCheck) addCompleteLog(ctx context.Context, discarded []Backup) {
+	path, err := c.VerifiedReplayPath(ctx, c.chunks, wal.Position{}, 0, 0)
 	switch {
 	case err == nil && len(path) > 0:
 		if cold := c.add(Backup{}, path); cold != nil {

@@ -69,7 +69,7 @@ func (a *Archive) Frames(ctx context.Context, path []ReplayStep) Frames {
 				return &MissingError{start, errNoChunk(start)}
 			}
 			err := a.readStep(ctx, path[i], fn)
-			if IsLasting(err) && i+1 < len(path) {
+			if IsLasting(err) && !errors.Is(err, ErrHistory) && i+1 < len(path) {
 				return &MissingError{path[i+1].start(), err}
 			}
 			if err != nil {

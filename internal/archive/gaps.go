@@ -12,11 +12,23 @@ func errNoChunk(end wal.Position) error {
 	return fmt.Errorf("%w: no archived chunk ends at LSN %d, hash %s", ErrGap, end.LSN, end.Hash)
 }
 
-// splitAtGaps is like [ReplayPath], but returns each part of the log between its gaps. The first
-// part is empty if a gap follows from. The only error is [ErrHistory].
-func splitAtGaps(chunks []Chunk, from wal.Position, epoch wal.Epoch) (parts [][]ReplayStep, _ error) {
+// splitAtGaps is the rule for which chunks form a history. It is like [ReplayPath], but returns
+// each part of the log between its gaps. The first part is empty if a gap follows from.
+//
+// A discarded branch can have the LSNs of a gap, and its names do not show that. So where the path
+// leaves a chunk early for another epoch, leadsTo must confirm that the chunk has that position.
+func splitAtGaps(
+	chunks []Chunk, from wal.Position, epoch wal.Epoch, leadsTo func(Chunk, wal.Position) bool,
+) (parts [][]ReplayStep, _ error) {
 	for {
-		path, err := traceReplayPath(chunks, from, epoch)
+		path, err := ReplayPath(chunks, from, epoch)
+		for i := len(path) - 1; i > 0; i-- {
+			left, next := path[i-1], path[i]
+			if left.To < left.End.LSN && left.End.Epoch != next.End.Epoch && !leadsTo(left.Chunk, next.start()) {
+				path, err = path[i:], ErrGap
+				break
+			}
+		}
 		parts = slices.Insert(parts, 0, path)
 		if err == nil || len(path) == 0 {
 			return parts, err
@@ -27,9 +39,17 @@ func splitAtGaps(chunks []Chunk, from wal.Position, epoch wal.Epoch) (parts [][]
 	}
 }
 
+// parts calls [splitAtGaps]. A chunk that cannot be read is left for its reader to report.
+func (a *Archive) parts(ctx context.Context, chunks []Chunk, from wal.Position, epoch wal.Epoch) ([][]ReplayStep, error) {
+	return splitAtGaps(chunks, from, epoch, func(c Chunk, to wal.Position) bool {
+		f, _ := a.findFrame(ctx, c, func(f *wal.Frame) bool { return f.Last() >= to.LSN })
+		return f == nil || f.End().Hash == to.Hash
+	})
+}
+
 // EndBeforeGap returns how far the log after from leads without a gap.
-func EndBeforeGap(chunks []Chunk, from wal.Position, epoch wal.Epoch) wal.Position {
-	parts, _ := splitAtGaps(chunks, from, epoch) // another history leads nowhere
+func (a *Archive) EndBeforeGap(ctx context.Context, chunks []Chunk, from wal.Position, epoch wal.Epoch) wal.Position {
+	parts, _ := a.parts(ctx, chunks, from, epoch) // another history leads nowhere
 	return lastChunkEnd(parts[0], from)
 }
 
@@ -39,17 +59,14 @@ func EndBeforeGap(chunks []Chunk, from wal.Position, epoch wal.Epoch) wal.Positi
 func (a *Archive) pathTo(
 	ctx context.Context, chunks []Chunk, from wal.Position, to wal.LSN, epoch wal.Epoch,
 ) ([]ReplayStep, error) {
-	if to == 0 {
-		return ReplayPath(chunks, from, epoch)
-	}
-	parts, err := splitAtGaps(chunks, from, epoch)
-	if err != nil {
+	parts, err := a.parts(ctx, chunks, from, epoch)
+	if err != nil && (to != 0 || len(parts) == 1) {
 		return nil, err
 	}
 	for i, part := range parts[1:] {
 		gap := errNoChunk(part[0].start())
 		before := lastChunkEnd(parts[i], from)
-		if before.LSN < to {
+		if to == 0 || before.LSN < to {
 			return nil, fmt.Errorf("%w; the records before the gap end at LSN %d", gap, before.LSN)
 		}
 		// A chunk of which the path has only a part may be of a discarded branch.

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,6 +50,43 @@ func TestPathToBeforeAGap(t *testing.T) {
 		refused := errors.Is(err, ErrGap) && strings.Contains(err.Error(), tc.refusal)
 		if (tc.refusal == "" && !reached) || (tc.refusal != "" && !refused) {
 			t.Errorf("%s: %d steps, %v", tc.name, len(path), err)
+		}
+	}
+}
+
+// R23, R26: whichever chunks of a history with a rollback are missing, a path has only records of
+// the history, and each target is reached unless a gap precedes it or hides the rollback.
+func TestPathsWithEverySetOfMissingChunks(t *testing.T) {
+	t.Parallel()
+	a := openMemArchive(t, &memStore{}, 0)
+	first := frames(t, wal.Position{}, 1, 8)
+	second := frames(t, first[2].End(), 2, 6)
+	history := slices.Concat(first[:3], second)
+	var all []Chunk
+	for _, piece := range slices.Concat(slices.Collect(slices.Chunk(first, 2)), slices.Collect(slices.Chunk(second, 1))) {
+		c, err := a.PutFrames(t.Context(), piece)
+		must(t, err)
+		all = append(all, c)
+	}
+	holders := slices.Concat(all[:1], all[:2], all[4:]) // of each frame of the history
+	for missing := range 1 << (len(all) - 1) {
+		isMissing := func(c Chunk) bool { return missing>>slices.Index(all, c)&1 == 1 }
+		chunks := slices.DeleteFunc(slices.Clone(all), isMissing)
+		for i, want := range history {
+			var at wal.Position
+			path, err := a.VerifiedReplayPath(t.Context(), chunks, at, want.Last(), 0)
+			if err == nil {
+				must(t, a.Frames(t.Context(), path)(at, func(f *wal.Frame) error {
+					if f.Last() <= want.Last() {
+						at = f.End()
+					}
+					return nil
+				}))
+			}
+			intact := !slices.ContainsFunc(holders[:max(i, 3)+1], isMissing)
+			if (err == nil && at != want.End()) || (err != nil && (intact || !errors.Is(err, ErrGap))) {
+				t.Fatalf("missing %09b: reached %s, want %s: %v", missing, at, want.End(), err)
+			}
 		}
 	}
 }

@@ -116,17 +116,8 @@ type ReplayStep struct {
 // ReplayPath returns the chunks that lead from a position to the end of the log of the highest
 // epoch, which a nonzero epoch caps. Chunks may overlap, if two nodes archived, or branch, if
 // records were discarded. Path therefore follows the chain hashes backwards from the end. It
-// returns ErrGap if the chain does not reach from.
+// returns ErrGap if the chain does not reach from, together with the chunks after the gap.
 func ReplayPath(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]ReplayStep, error) {
-	path, err := traceReplayPath(chunks, from, epoch)
-	if err != nil {
-		return nil, err
-	}
-	return path, nil
-}
-
-// traceReplayPath is like Path, but with ErrGap it also returns any chunks after the gap.
-func traceReplayPath(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]ReplayStep, error) {
 	byEnd := map[wal.LSN][]Chunk{}
 	var last Chunk
 	for _, c := range chunks {
@@ -168,7 +159,7 @@ func traceReplayPath(chunks []Chunk, from wal.Position, epoch wal.Epoch) ([]Repl
 // the end of a chunk. It returns 0 if the log is complete from the start.
 func ContiguousAfter(chunks []Chunk, at wal.Position) wal.LSN {
 	until := slices.DeleteFunc(slices.Clone(chunks), func(c Chunk) bool { return c.End.Ahead(at) })
-	path, err := traceReplayPath(until, wal.Position{}, 0)
+	path, err := ReplayPath(until, wal.Position{}, 0)
 	if err == nil || len(path) == 0 {
 		return 0
 	}

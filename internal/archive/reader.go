@@ -88,7 +88,7 @@ func (l Log) Generation() int { return l.archive.Generation() }
 func (l Log) Seek(
 	ctx context.Context, epoch wal.Epoch, lsn wal.LSN, since time.Time,
 ) (start wal.Position, _ Frames, _ error) {
-	parts, _ := splitAtGaps(l.chunks, start, epoch) // every history has the zero position
+	parts, _ := l.archive.parts(ctx, l.chunks, start, epoch) // every history begins at zero
 	path, err := l.archive.addEndOfEpoch(ctx, l.chunks, slices.Concat(parts...), start, epoch)
 	later := sort.Search(len(path), func(i int) bool {
 		if path[i].First <= lsn || since.IsZero() {

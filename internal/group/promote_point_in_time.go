@@ -234,10 +234,10 @@ func (p *promotion) checkAgainstPlan(lsn wal.LSN) error {
 			planned = lsn
 		}
 	}
-	if lsn <= planned || p.req.After > planned {
+	if lsn <= planned {
 		return nil
 	}
 	fact := fmt.Sprintf("%s ago meant LSN %d in the plan, and would now keep the records up to LSN %d", p.req.Ago, planned, lsn)
-	remedy := fmt.Sprintf("for the target of the plan, use --to-lsn %d; for the later one, repeat the plan", planned)
+	remedy := fmt.Sprintf("for the target of the plan, use --to-lsn %d; for a later one, add --plan first", planned)
 	return refusal.Error(refusal.New(refusal.ReasonLaterThanPlan, fact, remedy))
 }

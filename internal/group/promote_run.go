@@ -9,6 +9,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/base/plural"
+	"repld/internal/base/sleep"
 	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 )
@@ -80,9 +81,7 @@ func tryPromote(
 			return res, err
 		}
 		progress(fmt.Sprintf("attempt %d: %v; trying again", attempt, err))
-		select {
-		case <-time.After(time.Duration(20+rand.IntN(100)) * time.Millisecond):
-		case <-ctx.Done():
+		if sleep.For(ctx, time.Duration(20+rand.IntN(100))*time.Millisecond) != nil {
 			return res, err
 		}
 	}

@@ -153,6 +153,8 @@ func TestPromotionRefusesDoubtfulTargets(t *testing.T) {
 			{request{ToTime: new(time.Now().Add(time.Hour))}, "target-not-reached", "--to-lsn 10"},
 			{request{ToLSN: 10}, "", ""},
 			{request{Before: "ANY u:*", Ago: "1h"}, "", ""},
+			{request{Before: "ANY u:*", Ago: "1h", After: 6, AcceptCut: true}, "later-than-plan", "add --plan"},
+			{request{Before: "ANY u:*", Ago: "1h", After: 6}, "", ""},
 			{request{Before: "ANY u:*", Ago: "1h", After: 6, AcceptCut: true}, "", ""},
 			{request{ToLSN: 5, AcceptCut: true}, "", ""},
 			{request{ToTime: new(at(21)), Ago: "9m", AcceptCut: true}, "", ""},

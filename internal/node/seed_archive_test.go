@@ -179,7 +179,6 @@ type slowStore struct {
 
 func (s *slowStore) Get(ctx context.Context, key string) (io.ReadCloser, error) {
 	if strings.Contains(key, "/objects/") {
-		s.reads.Add(1)
 		if s.left.Add(-1) < 0 {
 			select {
 			case s.reached <- struct{}{}:
@@ -188,6 +187,7 @@ func (s *slowStore) Get(ctx context.Context, key string) (io.ReadCloser, error) 
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
+		s.reads.Add(1) // several downloads run at once, so those that hang do not count
 	}
 	return s.Store.Get(ctx, key)
 }
@@ -250,7 +250,7 @@ func testSeedingIsInterrupted(t *testing.T) {
 	if s := c.waitSeeded(t, "a"); s.From != "archive" || s.Note != "" {
 		t.Fatalf("seed %+v", s)
 	}
-	if n := slow.reads.Load(); n < files || n > 3*files {
+	if n := slow.reads.Load(); n < files || n > 2*files {
 		t.Errorf("%d reads of %d files", n, files)
 	}
 }

@@ -82,5 +82,6 @@ func Scan(at wal.Position, fn func(*wal.Frame) error, logs ...archive.Frames) (a
 
 // IsGap reports whether no log has the records, as opposed to one that fails to read them.
 func (u Unread) IsGap() bool {
-	return errors.Is(u.Cause, archive.ErrGap) || errors.Is(u.Cause, wal.ErrTrimmed)
+	return (errors.Is(u.Cause, archive.ErrGap) && !errors.Is(u.Cause, archive.ErrHistory)) ||
+		errors.Is(u.Cause, wal.ErrTrimmed)
 }

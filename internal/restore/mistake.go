@@ -72,7 +72,8 @@ func FindMistake(
 		remedy += fmt.Sprint(", or, if an earlier restore has undone that record, add --generation ", n-1)
 	}
 	return m, &admin.Error{Code: admin.CodeUsage, Reason: reasonNoMatch, Message: fmt.Sprintf(
-		"no record after LSN %d matches %q; %s", max(start.LSN, t.After), t.Before, remedy)}
+		"no record after LSN %d matches %q, up to the end of the log at LSN %d; %s",
+		max(start.LSN, t.After), t.Before, max(start.LSN, search.LSN), remedy)}
 }
 
 // Explain adds the match to the error of a restore that has not reached it. m may be nil.
@@ -134,7 +135,7 @@ func (g *runningGroup) checkAgainstPlan(ctx context.Context, plans []admin.Resto
 			plan = p
 		}
 	}
-	if g.o.Plan || plan.Made.IsZero() || g.o.After > plan.Target.ToLSN {
+	if g.o.Plan || plan.Made.IsZero() {
 		return nil
 	}
 	flag, planned := "--to-time", plan.Target.ToTime

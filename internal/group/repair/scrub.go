@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/internal/base/ratelimit"
+	"repld/internal/base/sleep"
 	"repld/internal/group/alarms"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
@@ -92,10 +93,7 @@ func (s *Scrubber) Run(ctx context.Context) error {
 		if err != nil {
 			wait = min(wait, scrubRetry)
 		}
-		select {
-		case <-time.After(wait):
-		case <-s.kick:
-		case <-ctx.Done():
+		if sleep.AtMost(ctx, wait, s.kick); ctx.Err() != nil {
 			return nil
 		}
 	}

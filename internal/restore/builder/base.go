@@ -16,10 +16,7 @@ import (
 // pathFrom returns the log that leads from a backup to the target.
 func (r *restorer) pathFrom(ctx context.Context, b archive.Base) ([]archive.ReplayStep, error) {
 	path, err := r.Archive.VerifiedReplayPath(ctx, b.Chunks, b.Position, r.ToLSN, r.Epoch)
-	switch isGap := errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory); {
-	case isGap && r.ToLSN != 0 && r.ToLSN == b.Position.LSN:
-		err = nil // no log after the backup is needed
-	case isGap && !r.ToTime.IsZero():
+	if errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) && !r.ToTime.IsZero() {
 		path, err = r.pathBeforeGap(ctx, b)
 	}
 	if err != nil {
@@ -30,7 +27,7 @@ func (r *restorer) pathFrom(ctx context.Context, b archive.Base) ([]archive.Repl
 
 // pathBeforeGap returns the log up to the first gap after a backup, if it passes the target time.
 func (r *restorer) pathBeforeGap(ctx context.Context, b archive.Base) ([]archive.ReplayStep, error) {
-	end := archive.EndBeforeGap(b.Chunks, b.Position, r.Epoch)
+	end := r.Archive.EndBeforeGap(ctx, b.Chunks, b.Position, r.Epoch)
 	written, err := r.Archive.TimeOf(ctx, b.Chunks, end)
 	if err == nil && !written.After(r.ToTime) {
 		return nil, fmt.Errorf("%w: the records before it end at %s, before the target; to restore those, "+

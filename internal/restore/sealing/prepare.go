@@ -194,17 +194,15 @@ func (s *Service) checkSpace(bytes int64) error {
 
 // ownLog returns the log of this node if that has the target. Otherwise it may have diverged.
 func (p *preparation) ownLog(ctx context.Context) archive.Frames {
-	return func(from wal.Position, fn func(*wal.Frame) error) error {
-		hasTarget := false
-		_, _ = p.o.ReadLogAfter(p.o.Data, p.req.Start.LSN-1, func(f *wal.Frame) error {
-			hasTarget = f.End() == p.req.Start
-			return archive.ErrStop
-		})
-		if !hasTarget {
-			return nil
-		}
-		return recovery.FromDir(ctx, p.o.FS, p.o.Log(p.o.Data))(from, fn)
+	hasTarget := false
+	_, _ = p.o.ReadLogAfter(p.o.Data, p.req.Start.LSN-1, func(f *wal.Frame) error {
+		hasTarget = f.End() == p.req.Start
+		return archive.ErrStop
+	})
+	if !hasTarget {
+		return nil
 	}
+	return recovery.FromDir(ctx, p.o.FS, p.o.Log(p.o.Data))
 }
 
 func (p *preparation) listArchive(ctx context.Context) (archive.Log, error) {
