@@ -35,9 +35,15 @@ func nodeFlags(cmd *cobra.Command) (words []string) {
 	return words
 }
 
-func flagWords(f *pflag.Flag) []string {
+func flagWords(f *pflag.Flag) (words []string) {
 	value := f.Value.String()
 	if list, ok := f.Value.(pflag.SliceValue); ok {
+		if f.Value.Type() == "stringArray" { // its items may contain commas
+			for _, item := range list.GetSlice() {
+				words = append(words, "--"+f.Name, item)
+			}
+			return words
+		}
 		value = strings.Join(list.GetSlice(), ",")
 	}
 	switch {

@@ -79,6 +79,8 @@ func (a *app) confirmRollback(ctx context.Context, c *admin.Client, req admin.Pr
 		return req, nil
 	}
 	printPromotePlan(a.err, out)
+	fmt.Fprintln(a.err, "Applications must stay stopped until the salvage has ended. To get keys back "+
+		"while they run, use replctl restore --keys.")
 	discarded := max(out.Moment.Quarantined, uint64(max(out.LostTo, out.Moment.LSN)-out.Moment.LSN))
 	fmt.Fprintf(a.err, "This discards %s that clients saw acknowledged. To continue, type the last LSN to keep, %d:\n", plural.Count(discarded, "record"), out.Moment.LSN)
 	answer, err := bufio.NewReader(a.in).ReadString('\n')

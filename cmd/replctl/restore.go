@@ -31,13 +31,25 @@ func (a *app) restoreCmd() *cobra.Command {
 	var epoch uint64
 	var target targetFlags
 	var own restore.Options
+	var keys keyFlags
 	var latest, whole, digest bool
 	cmd := &cobra.Command{
 		Use:   "restore [DIR]",
-		Short: "Restore the cluster, or a copy of it, from an archive to a point in time",
-		Long: `Restore the newest usable backup before the recovery target, and replay the archived log up to the
-target. All groups are restored, or the one in --group. --to-lsn, --epoch and --backup concern one
-group. The output names any group that is left out.
+		Short: "Get deleted keys back, or restore the cluster or a copy of it to a point in time",
+		Long: `With --keys, copy the matching keys that are missing now from an earlier state into the running
+cluster. This is the usual way to undo a mistake: applications keep running, and no other key
+changes. Each key appears whole, with its TTL. Keys that were deleted on purpose since the target
+return too. Those that clients write or delete during the run are left alone. Those that exist with
+another value are listed, with exit code 3; --replace overwrites them. An interrupted run prints the
+command that resumes it. Without an archive, the active's checkpoints and log must reach the target.
+
+--before names the mistake instead of its time. It searches the archived log and that of the node
+for the first matching record, in each group. A group without one is left as it is. With --keys,
+matches that are far apart in time are listed and refused, unless you give --since or --after.
+
+The other forms restore all keys from the newest usable backup before the recovery target, and the
+archived log. They cover all groups, or the one in --group. --to-lsn, --epoch and --backup concern
+one group. The output names any group that is left out.
 
 With --in-place and without DIR, one command on a data node restores the running cluster, even if
 all its machines have started empty. Clients keep their settings, and no node restarts. Each data
@@ -47,12 +59,10 @@ their former copies in DATA/replaced.
 
 A group that has records after the target needs --force. It then LOSES ALL WRITES after the target,
 including those that it acknowledges while the copy is built; replctl salvage can reapply them.
+APPLICATIONS MUST STAY STOPPED from the restore until that salvage has ended.
 --plan builds the copy on this node only, and shows which writes and logins would be lost. It ends
 with the command that restores exactly that state. If a plan of the last day had the same relative
 time, a run that would restore later writes is refused.
-
---before names the mistake instead of its time. It searches the archived log and that of the node
-for the first matching record, in each group. A group without one is left as it is.
 
 A machine that cannot be sealed must be given up with --give-up. Without that flag, --force gives up
 those of a shard that are unreachable at the start. Stop them: until they reach another node or the
@@ -73,8 +83,10 @@ A node does not start in a partly restored directory.
 The exit code is 3 if the target is inside an import, which leaves the restored data incomplete.
 
 ` + archiveHelp,
-		Example: `  replctl restore --in-place --before CLEAR --plan
-  replctl restore --in-place --before 'DEL user:*' --since 1h --plan
+		Example: `  replctl restore --keys 'user:*' --before 'DEL user:*' --plan
+  replctl restore --keys '*' --before CLEAR --since 1h
+  replctl restore --keys 'price:*' --to-time 10m --replace --plan
+  replctl restore --in-place --before CLEAR --plan
   replctl restore --in-place --to-time 10m --plan
   replctl restore --in-place --latest
   replctl restore /var/lib/repld --whole-cluster --latest
@@ -83,8 +95,15 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
   replctl restore /tmp/look --as shop-look --to-lsn 120033
   replctl restore --in-place --group g1 --to-time 2026-11-24T14:01:00Z --force`,
 		Args: func(cmd *cobra.Command, args []string) error {
+			if err := keys.check(cmd, args); err != nil || keys.patterns != nil {
+				return err
+			}
 			if o.InPlace {
 				return cobra.MaximumNArgs(1)(cmd, args)
+			}
+			if len(args) == 0 {
+				return usageError("say what to restore: --keys PATTERN for some keys, --in-place for " +
+					"the whole cluster, or DIR with --as for a copy")
 			}
 			return cobra.ExactArgs(1)(cmd, args)
 		},
@@ -96,6 +115,9 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			if err != nil {
 				return err
 			}
+			if !given && keys.patterns != nil {
+				return usageError("specify the recovery target with --before, --to-time or --to-lsn")
+			}
 			if given == latest {
 				return usageError("specify the recovery target with exactly one of " +
 					"--before, --to-lsn, --to-time and --latest")
@@ -103,6 +125,11 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			to.Epoch = wal.Epoch(epoch)
 			own.RestoreTarget = to
 			own.AfterByGroup = target.after.byGroup
+			if keys.patterns != nil {
+				own.Force = o.Force
+				r := &keyRestore{app: a, keyFlags: keys, restoreCommands: restoreCommands{cmd, own}}
+				return a.withGroups(cmd.Context(), r.run)
+			}
 			o.ToLSN, o.ToTime, o.Epoch = to.ToLSN, to.ToTime, to.Epoch
 			o.Progress = func(message string, percent float64) {
 				a.showProgress(admin.Event{Message: message, Percent: percent})
@@ -123,6 +150,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 		},
 	}
 	f.register(cmd)
+	keys.register(cmd)
 	p := cmd.Flags()
 	p.StringVar(&o.Cluster, "as", "", "`name` of the new cluster")
 	p.StringVar(&o.Node, "node", "", "`name` of the new node (default: that of the local node)")
@@ -141,7 +169,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 	p.StringSliceVar(&own.GiveUp, "give-up", nil,
 		"with --in-place or --whole-cluster, lose the writes that only these `nodes` have")
 	p.BoolVar(&own.Plan, "plan", false,
-		"with --in-place or --whole-cluster, show what would be refused or given up, but change nothing")
+		"with --keys, --in-place or --whole-cluster, show what would happen, but change nothing")
 	p.BoolVar(&own.TakeOver, "take-over", false, "with --in-place or --whole-cluster, "+
 		"STOP ANY OTHER CLUSTER that writes the archive, and lose its unarchived writes")
 	p.StringSliceVar(&own.Discard, "discard", nil,

@@ -120,6 +120,9 @@ func (c restoreCommands) planned(groups []restore.GroupResult) commandLine {
 func (c restoreCommands) explain(err error) error {
 	// A single refusal names its flag, but a relative time would have moved when that is added.
 	lacking, ok := errors.AsType[*restore.ConsentError](err)
+	if ok && lacking.Needs.Force && c.cmd.Flags().Changed("in-place") && !c.cmd.Flags().Changed("latest") {
+		err = fmt.Errorf("%w\n%s", err, rollbackAdvice)
+	}
 	if ok && (len(lacking.Refusals) > 1 || c.o.Ago != "") {
 		needs := lacking.Needs.With(admin.Consents{GiveUp: c.o.GiveUp})
 		return fmt.Errorf("%w\nwith that consent, the command is: %s",

@@ -15,6 +15,10 @@ import (
 	"repld/internal/restore"
 )
 
+// rollbackAdvice precedes the consent to a rollback (R37).
+const rollbackAdvice = "to get keys back while applications keep running, use --keys PATTERN in place of " +
+	"--in-place\nwith --in-place, APPLICATIONS MUST STAY STOPPED from the restore until its salvage has ended"
+
 // restoreReport presents a restore under the cluster's own name.
 type restoreReport struct {
 	restore.Result
@@ -55,6 +59,10 @@ func namesText(w io.Writer, format string, names []string) {
 }
 
 func (r restoreReport) write(w io.Writer) {
+	undoesWrites := func(g restore.GroupResult) bool { return g.Branch.Writes > 0 }
+	if r.o.Plan && !r.stopped && slices.ContainsFunc(r.Groups, undoesWrites) {
+		fmt.Fprintln(w, rollbackAdvice)
+	}
 	for _, g := range r.Groups {
 		r.writeCopy(w, g)
 		writeMistake(w, r.o.Before, g.Mistake)
@@ -221,6 +229,7 @@ func (r restoreReport) writeSalvage(w io.Writer) {
 		command := func(verb string) string {
 			return escape.Line(commandLine{"replctl", "salvage", verb}.with(r.salvage...).String())
 		}
+		fmt.Fprintln(w, "keep the applications stopped until the salvage has ended")
 		fmt.Fprintf(w, "to preview the later writes: %s\n", command("show"))
 		until := ""
 		if retain > 0 {

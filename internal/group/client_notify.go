@@ -16,6 +16,8 @@ type Server interface {
 	Expired(t *kv.Txn, row []byte)
 	// Evicted reports that t evicts a key.
 	Evicted(t *kv.Txn, row []byte)
+	// Restored reports that t gives a key of its selected database an earlier value.
+	Restored(t *kv.Txn, key []byte, created bool)
 	// FieldsExpired reports that t removes expired fields of a hash.
 	FieldsExpired(t *kv.Txn, hash kv.ExpiringHash)
 	// StateReplaced reports that the whole state was replaced.
@@ -65,6 +67,13 @@ func (a *clientNotifier) expireKey(t *kv.Txn, row []byte) (bool, error) {
 func (a *clientNotifier) keyEvicted(t *kv.Txn, row []byte) {
 	if s := a.currentServer(); s != nil {
 		s.Evicted(t, row)
+	}
+}
+
+// keyRestored reports that t restores a key.
+func (a *clientNotifier) keyRestored(t *kv.Txn, key []byte, created bool) {
+	if s := a.currentServer(); s != nil {
+		s.Restored(t, key, created)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/group/eviction"
 	"repld/internal/group/history"
+	"repld/internal/group/keyrestore"
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
@@ -152,6 +153,7 @@ type Group struct {
 	Comparer *archiving.Comparer
 	History  *history.History
 	Salvage  *salvage.Service
+	Keys     *keyrestore.Service
 	Drills   *drill.Runner
 
 	// Parts.

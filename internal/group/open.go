@@ -414,6 +414,8 @@ func (g *builder) wireComponents(mesh *replicate.Mesh) (err error) {
 	g.Follower = newFollower(g.o.Name, g.o.Group, mesh, g.Receiver, g.standby.StreamEnded, g.logger)
 	g.Follower.beforeStream = g.standby.beforeFollowing
 	g.importer = g.node.NewImporter(g.Group)
+	g.Keys = g.newKeyRestore()
+	g.Store.RetainLogForSalvage(g.Keys.NeededLog)
 	g.evictor = g.newEvictor()
 	g.expirer = g.newExpirer()
 	g.clocks.HoldClientsAt(g.expirer.ExpiredUpTo)

@@ -128,6 +128,7 @@ func (g *builder) bindHandlers() {
 		Hold:        g.Hold,
 		History:     g.History,
 		Salvage:     g.Salvage,
+		Keys:        g.Keys,
 		Archiver:    g.Archiver,
 		Seeder:      g.seeder,
 		Shipper:     g.ship,

@@ -41,6 +41,7 @@ func (g *builder) listTasks() (role, services []Task) {
 		{Name: "archiver", Run: g.Archiver.Run},
 		{Name: "scheduled backups", Run: g.Archiver.RunSchedule},
 		{Name: "undone writes", Run: g.Salvage.Run},
+		{Name: "restore of keys", Run: g.Keys.Run},
 		{Name: "archive comparison", Run: g.Comparer.Run},
 		{Name: "checkpoints", Run: g.Store.RunCheckpoints},
 		{Name: "checkpoint digests", Run: g.Store.RunDigests},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/archive"
 	"repld/internal/base/chanmutex"
 	"repld/internal/group/background"
 	"repld/internal/group/conversion"
@@ -15,9 +16,11 @@ import (
 	"repld/internal/group/eviction"
 	"repld/internal/group/expiry"
 	"repld/internal/group/healthcheck"
+	"repld/internal/group/keyrestore"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
 	"repld/internal/kv"
+	"repld/internal/recovery"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -222,6 +225,46 @@ func (g *builder) newDrillRunner() *drill.Runner {
 		o.Detect = g.o.Heartbeat.Suspect
 	}
 	return drill.New(o)
+}
+
+func (g *builder) historyID() string { return g.Members.Get().HistoryID() }
+
+// nodeLog returns the history that this node can read.
+func (g *builder) nodeLog() recovery.NodeLog {
+	if !g.o.Archive.Enabled() {
+		return recovery.NodeLog{Local: g.Log}
+	}
+	return recovery.NodeLog{Local: g.Log, Archived: func(ctx context.Context) (archive.Log, error) {
+		ar, err := g.Archiver.Open(ctx)
+		if err != nil {
+			return archive.Log{}, err
+		}
+		return ar.LogOf(ctx, g.historyID(), g.Log.Start())
+	}}
+}
+
+func (g *builder) newKeyRestore() *keyrestore.Service {
+	return keyrestore.New(keyrestore.Options{
+		Node:             g.o.Name,
+		FS:               g.o.FS,
+		Store:            g.Store,
+		Seq:              g.Seq,
+		Active:           g.Self.Active,
+		Now:              g.clocks.Now,
+		Busy:             g.Load.Busy,
+		Slots:            g.o.Slots,
+		Memory:           g.o.Memory,
+		Logger:           g.logger,
+		History:          g.nodeLog(),
+		Archive:          g.Archiver.Open,
+		HistoryID:        g.historyID,
+		Checkpoints:      g.o.Checkpoints,
+		ArchiveRetain:    g.o.Archive.Retain,
+		LogRetain:        int64(g.o.WAL.Retain),
+		DiskReserve:      int64(g.o.Disk.Reserve),
+		HasPartialImport: g.importer.HasPartialImport,
+		Restored:         g.notifier.keyRestored,
+	})
 }
 
 func (g *builder) newScheduler() *background.Scheduler {

@@ -32,7 +32,8 @@ func (t *Txn) ApplyCopyPage(ops []byte) error {
 
 // pageApplier applies the operations of a page.
 type pageApplier struct {
-	t *Txn
+	t      *Txn
+	staged ID // if set, it gets the rows in place of their key
 
 	// The last result of idOf.
 	known bool
@@ -102,7 +103,7 @@ func (a *pageApplier) idOf(place copypage.Place) (ID, error) {
 		return a.id, nil
 	}
 	e, _, err := a.t.peekEntry(a.t.metaRow(place.Key))
-	id := e.Rows
+	id := cmp.Or(a.staged, e.Rows)
 	if id != 0 && place.InGroup {
 		id, err = a.groupID(id, groupRowName(place.Group))
 	}

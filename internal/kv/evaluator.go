@@ -22,12 +22,13 @@ type Evaluator struct {
 	next            ID                      // next collection ID, including records in flight
 	formatV2        bool                    // a KindEffects2 record has been written
 	formatGate      func() error
-	version         byte       // the value written to layout.VersionRow; 0 before version 3
-	mayRaise        func() int // see RaiseFormatWhen
-	mayHaveRemoved  bool       // collections with removed ranges may exist
-	removedElements uint64     // see RemovedElements
-	moduleWrites    uint64     // see Txn.ModuleWrites
-	uploads         []*Upload  // uploads whose rows no key owns yet
+	version         byte              // the value written to layout.VersionRow; 0 before version 3
+	mayRaise        func() int        // see RaiseFormatWhen
+	mayHaveRemoved  bool              // collections with removed ranges may exist
+	removedElements uint64            // see RemovedElements
+	moduleWrites    uint64            // see Txn.ModuleWrites
+	uploads         []*stagedRows     // rows that no key owns yet
+	dbVersions      [Databases]uint64 // see Txn.DatabaseVersion
 	txn             Txn
 	maxPointDeletes int64 // most keys that FlushDB deletes individually
 	onTouch         func(db int, key []byte, how TouchKind)

@@ -21,16 +21,38 @@ const (
 	PartBytes = 15 << layout.ChunkBitsV2 // so that the record fits into the write buffer
 )
 
+// stagedRows keeps the sweep from rows that are marked as garbage until a key takes them.
+type stagedRows struct {
+	id    ID
+	q     *Evaluator // the Evaluator that allocated id; nil once the rows are gone
+	ended atomic.Bool
+}
+
+// End ends the staging. The active later removes the rows unless a key has taken them.
+func (s *stagedRows) End() { s.ended.Store(true) }
+
+// assignStaged gives the rows to key, whose meta row the caller writes.
+func (t *Txn) assignStaged(key []byte, s *stagedRows) error {
+	t.OnAppend(func(wal.LSN) {
+		s.q = nil
+		s.End()
+		t.q.dropEndedUploads()
+	})
+	if err := t.SetRow(key, s.id, []byte{layout.NameOwner}, key); err != nil {
+		return err
+	}
+	t.row = layout.AppendGarbageKey(t.row[:0], s.id)
+	return t.deleteRaw(t.row)
+}
+
 // Upload is a large string that is being written. Its chunks are stored under an ID that no key
 // owns yet. The zero value is empty.
 type Upload struct {
+	stagedRows
 	key     []byte // destination key, recorded for readers of the log
 	value   []byte
-	id      ID
 	chunks  layout.Chunking // chosen with id, so that all parts agree
 	written int             // bytes written so far
-	q       *Evaluator      // the Evaluator that allocated id; nil once the rows are gone
-	ended   atomic.Bool
 }
 
 // NewUpload starts an upload of value for key. Neither may be modified until the upload ends.
@@ -41,9 +63,6 @@ func (u *Upload) Value() []byte { return u.value }
 
 // Remaining returns the number of bytes that have not been written yet.
 func (u *Upload) Remaining() int { return len(u.value) - u.written }
-
-// End ends the upload. The active later removes the chunks unless a key has taken them.
-func (u *Upload) End() { u.ended.Store(true) }
 
 // UploadNextPart writes the next part of u. Call it once per record.
 //
@@ -62,7 +81,7 @@ func (t *Txn) UploadNextPart(u *Upload) error {
 			return err
 		}
 		u.id, u.chunks = id, t.newChunking(len(u.value))
-		t.q.uploads = append(t.q.uploads, u)
+		t.q.uploads = append(t.q.uploads, &u.stagedRows)
 		if err := t.MarkGarbage(id); err != nil {
 			return err
 		}
@@ -91,31 +110,22 @@ func (t *Txn) findUpload(value []byte) *Upload {
 func (t *Txn) setUploaded(key []byte, u *Upload, expireAt int64) error {
 	// Only one key may take the chunks. They stay available if this record is aborted and retried.
 	t.uploads = slices.DeleteFunc(t.uploads, func(other *Upload) bool { return other == u })
-	t.OnAppend(func(wal.LSN) {
-		u.q = nil
-		u.End()
-		t.q.dropEndedUploads()
-	})
 	if err := t.putMetaRow(t.metaRow(key), TypeLargeString, u.chunks.Encode(u.id), expireAt); err != nil {
 		return err
 	}
-	if err := t.SetRow(key, u.id, []byte{layout.NameOwner}, key); err != nil {
-		return err
-	}
-	t.row = layout.AppendGarbageKey(t.row[:0], u.id)
-	return t.deleteRaw(t.row)
+	return t.assignStaged(key, &u.stagedRows)
 }
 
 // uploading reports whether an upload to id is in progress. It also drops ended uploads from the
 // list.
 func (q *Evaluator) uploading(id ID) bool {
 	q.dropEndedUploads()
-	return slices.ContainsFunc(q.uploads, func(u *Upload) bool { return u.id == id })
+	return slices.ContainsFunc(q.uploads, func(u *stagedRows) bool { return u.id == id })
 }
 
 // dropEndedUploads lets the values of ended uploads be freed. Nobody is charged for them anymore.
 func (q *Evaluator) dropEndedUploads() {
-	q.uploads = slices.DeleteFunc(q.uploads, func(u *Upload) bool { return u.ended.Load() })
+	q.uploads = slices.DeleteFunc(q.uploads, func(u *stagedRows) bool { return u.ended.Load() })
 }
 
 // invalidateUploads marks all uploads as lost after a Clear has deleted their chunks.

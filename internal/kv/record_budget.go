@@ -31,6 +31,9 @@ const (
 	memoryPerLargestByte = 2
 )
 
+// RecordMemory estimates the peak memory of a record without a large row.
+func RecordMemory(rows, bytes int) int { return memoryPerRow*rows + memoryPerByte*bytes }
+
 // LimitMemory has reserve called with the estimated memory of the whole record before it grows. An
 // error of reserve fails the record. nil, with which each record begins, means no limit.
 func (t *Txn) LimitMemory(reserve func(bytes int) error) {
@@ -43,7 +46,7 @@ func (t *Txn) reserveMemory(rows, bytes int) error {
 	if t.reserve == nil || t.unlimited {
 		return nil
 	}
-	n := memoryPerRow*(t.changedRowCount()+rows) + memoryPerByte*(t.payload.Len()+bytes)
+	n := RecordMemory(t.changedRowCount()+rows, t.payload.Len()+bytes)
 	if rows == 1 {
 		t.largestRow = max(t.largestRow, bytes)
 	}

@@ -158,3 +158,11 @@ func (t *Txn) AdmitAtSizeLimit(yes bool) { t.size.admitted = yes }
 func (t *Txn) ExceedsSizeLimit() bool {
 	return t.size.adds && !t.size.admitted && !t.cleared && t.q.size.refusesGrowth()
 }
+
+// NearsSizeLimit reports whether the record and so many staged bytes grow the data to
+// [SizeStatus.NearlyFull], and whether all data is counted. Call it after CountBytes.
+func (t *Txn) NearsSizeLimit(staged int64) (nears, counted bool) {
+	after := t.size.after
+	after.Bytes += staged
+	return after.NearlyFull() && after.Used() > t.q.size.Used(), after.Complete()
+}

@@ -368,6 +368,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 	}
 	t.size.commit()
 	t.commitWork()
+	t.commitDatabaseVersions()
 	t.notifyTouched()
 	t.end()
 }

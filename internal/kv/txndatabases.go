@@ -29,6 +29,36 @@ type dbChange struct {
 	a, b int // the swapped databases; for a flush, both are the flushed one
 }
 
+// DatabaseVersion changes when a database is flushed or swapped, and in each epoch.
+type DatabaseVersion struct {
+	q *Evaluator
+	n uint64
+}
+
+// DatabaseVersion returns the version before this record.
+func (t *Txn) DatabaseVersion(db int) DatabaseVersion {
+	return DatabaseVersion{t.q, t.q.dbVersions[db]}
+}
+
+// HasEpochOf reports whether one active has returned both versions.
+func (v DatabaseVersion) HasEpochOf(o DatabaseVersion) bool { return v.q == o.q }
+
+func (t *Txn) commitDatabaseVersions() {
+	versions := &t.q.dbVersions
+	for db := 0; t.cleared && db < Databases; db++ {
+		versions[db]++
+	}
+	for _, c := range t.dbChanges {
+		versions[c.a]++
+		versions[c.b]++
+	}
+	for _, note := range t.origins {
+		if note[0] == layout.NoteFlushed {
+			versions[note[1]]++
+		}
+	}
+}
+
 // fitsFormatV1 reports whether a change in keyspace s can use the original record format, which has
 // only one database.
 func (t *Txn) fitsFormatV1(s layout.KeyspaceID) bool { return s == 0 && t.mapping[0] == 0 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
+	"repld/internal/base/membudget"
 	"repld/internal/kv"
 	"repld/wal"
 )
@@ -31,9 +32,10 @@ type Options struct {
 	Margin int64  // further bytes that must be free when a download begins
 	// MemTableBytes is the size of each of two memtables. The default of 8 MiB suits a node.
 	MemTableBytes int64
-	LogEnd        wal.LSN      // for Progress, if the target is no LSN; 0 if unknown
-	Progress      Progress     // may be nil
-	Logger        *slog.Logger // may be nil
+	Memory        *membudget.Budget // is charged for them and the cache; may be nil
+	LogEnd        wal.LSN           // for Progress, if the target is no LSN; 0 if unknown
+	Progress      Progress          // may be nil
+	Logger        *slog.Logger      // may be nil
 }
 
 // State is an open state that no node uses. The caller closes it.
@@ -74,7 +76,7 @@ func Open(o Options, written time.Time) (*State, error) {
 	o.MemTableBytes = cmp.Or(o.MemTableBytes, 8<<20)
 	store, err := kv.Open(kv.Options{
 		FS: o.FS, Dir: o.Dir, CacheBytes: min(o.MemTableBytes, 16<<20), MemTableBytes: o.MemTableBytes,
-		MemTables: 2, StallLimit: stallLimit, Logger: o.Logger,
+		MemTables: 2, StallLimit: stallLimit, Memory: o.Memory, Logger: o.Logger,
 	})
 	if err != nil {
 		return nil, err

@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
+	"repld/internal/operate/admin"
 	"repld/internal/recovery/predicate"
 	"repld/wal"
 )
@@ -18,9 +20,10 @@ type Target struct {
 	Time time.Time // keeps the frames that were written by then
 	// Before is a predicate. The first record that matches is the first to discard. Expiry and
 	// eviction never match.
-	Before string
-	After  wal.LSN   // Before passes over the records up to this one,
-	Since  time.Time // and over those that are known to be older than this
+	Before    string
+	After     wal.LSN   // Before passes over the records up to this one,
+	Since     time.Time // and over those that are known to be older than this
+	Databases []int     // if set, Before matches only in these
 }
 
 // PlanLifetime is how long a plan with a relative time is compared with later commands, which must
@@ -72,11 +75,14 @@ type Mistake struct {
 type Search struct {
 	Point
 	Mistake Mistake
+	Bursts  Bursts   // of its matches
+	Unread  []Unread // by [Search.Scan]
 
-	target Target
-	filter predicate.EffectFilter
-	time   TimeTarget // of target.Time
-	older  TimeTarget // of the frames before target.Since
+	target  Target
+	filter  predicate.EffectFilter
+	flushed [layout.Databases]bool // by the first burst, if the predicate is CLEAR
+	time    TimeTarget             // of target.Time
+	older   TimeTarget             // of the frames before target.Since
 }
 
 // NewSearch returns a search among the frames after from.
@@ -89,6 +95,7 @@ func NewSearch(t Target, from Point) (s *Search, err error) {
 	}
 	if t.Before != "" {
 		s.filter, err = predicate.Parse(t.Before)
+		s.filter = s.filter.InDatabases(t.Databases)
 	}
 	return s, err
 }
@@ -158,7 +165,32 @@ func (s *Search) addMatch(r wal.Record, written time.Time) error {
 	m.Effects += n
 	m.LastLSN = r.LSN
 	m.LastTime = written
-	return nil
+	s.Bursts.Add(admin.Burst{First: written, Last: written, Records: 1, Effects: n})
+	if len(s.Bursts) > 1 || !s.filter.NamesFlushes() {
+		return nil
+	}
+	changes, err := keychange.DecodeWithOrigin(r, written)
+	for _, e := range changes.Databases {
+		for db := range s.flushed {
+			isFlushed := e.Op == layout.OpClear && keychange.Name{Database: db}.AffectedBy(e)
+			s.flushed[db] = s.flushed[db] || (isFlushed && s.filter.Covers(db))
+		}
+	}
+	return err
+}
+
+// Databases returns those that the mistake has flushed if the predicate is CLEAR, and otherwise
+// those of the target. nil stands for all.
+func (s *Search) Databases() (list []int) {
+	for db, flushed := range s.flushed {
+		if flushed {
+			list = append(list, db)
+		}
+	}
+	if list == nil || len(list) == layout.Databases {
+		return s.target.Databases
+	}
+	return list
 }
 
 // Check returns an error if a wrong clock leaves the point in doubt; see [TimeTarget.Check].

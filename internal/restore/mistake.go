@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"repld/internal/archive"
@@ -17,9 +16,6 @@ import (
 	"repld/internal/restore/copies"
 	"repld/wal"
 )
-
-// reasonNoMatch is the reason of the error for a group in whose log --before finds nothing.
-const reasonNoMatch = "no-matching-record"
 
 // Mistake describes the records that --before matches. The target is just before the first.
 type Mistake struct {
@@ -42,38 +38,12 @@ func FindMistake(
 	if err := cmp.Or(invalid, err); err != nil {
 		return m, err
 	}
-	report := progress.Throttled()
-	unread, err := recovery.Scan(start, func(f *wal.Frame) error {
-		if t.Epoch != 0 && f.Epoch > t.Epoch {
-			return archive.ErrStop
-		}
-		report("searching the log", recovery.Share(f.Last()-start.LSN, log.End().LSN-start.LSN))
-		return search.Add(f)
-	}, archived, local)
-	if ctx.Err() != nil {
-		return m, context.Cause(ctx)
+	inEpoch := func(f *wal.Frame) bool { return t.Epoch == 0 || f.Epoch <= t.Epoch }
+	err = search.Scan(start, log.End().LSN, progress, inEpoch, archived, local)
+	if n := source.Generation(); n > 1 && admin.ReasonOf(err) == admin.ReasonNoMatch {
+		err = fmt.Errorf("%w, or, if an earlier restore has undone that record, add --generation %d", err, n-1)
 	}
-	m.Mistake = search.Mistake
-	for _, u := range unread {
-		if !u.IsGap() && (m.Matches == 0 || u.First < m.LSN) {
-			return m, fmt.Errorf("the first match of %q may be in LSN %d to %d, which cannot be read: %w; "+
-				"to search the later records, use --after %[3]d", t.Before, u.First, u.Last, u.Cause)
-		}
-		m.Unsearched = append(m.Unsearched, u.String())
-	}
-	switch {
-	case m.Matches > 0: // the count of the undone writes reports an end that cannot be read
-		return m, nil
-	case err != nil:
-		return m, fmt.Errorf("search the log after LSN %d for %q: %w", search.LSN, t.Before, err)
-	}
-	remedy := strings.Join(append(m.Unsearched, "search with replctl log grep"), "; ")
-	if n := source.Generation(); n > 1 {
-		remedy += fmt.Sprint(", or, if an earlier restore has undone that record, add --generation ", n-1)
-	}
-	return m, &admin.Error{Code: admin.CodeUsage, Reason: reasonNoMatch, Message: fmt.Sprintf(
-		"no record after LSN %d matches %q, up to the end of the log at LSN %d; %s",
-		max(start.LSN, t.After), t.Before, max(start.LSN, search.LSN), remedy)}
+	return Mistake{search.Mistake, search.Unsearched()}, cmp.Or(context.Cause(ctx), err)
 }
 
 // Explain adds the match to the error of a restore that has not reached it. m may be nil.

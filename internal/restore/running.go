@@ -94,7 +94,7 @@ func prepareAll(
 	var lastMistake time.Time
 	for i, g := range all {
 		errs[i] = g.prepare(ctx)
-		if errs[i] != nil && admin.ReasonOf(errs[i]) != reasonNoMatch {
+		if errs[i] != nil && admin.ReasonOf(errs[i]) != admin.ReasonNoMatch {
 			return nil, g.withGroup(errs[i])
 		}
 		if m := g.result.Mistake; m != nil && m.Time.After(lastMistake) {
@@ -300,7 +300,7 @@ func (g *runningGroup) prepareLocally(ctx context.Context) (err error) {
 	if err := g.chooseMembers(&placement); err != nil {
 		return err
 	}
-	if err := g.resolveBefore(ctx); admin.ReasonOf(err) == reasonNoMatch {
+	if err := g.resolveBefore(ctx); admin.ReasonOf(err) == admin.ReasonNoMatch {
 		return cmp.Or(g.checkMovedTarget(ctx), err)
 	} else if err != nil {
 		return err

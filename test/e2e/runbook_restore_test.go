@@ -21,7 +21,8 @@ const (
 )
 
 var restoreRunbooks = []runbook{
-	{"undo-flush", in(restorePage, "Find the time of the mistake", "Undo a mistake"), undoFlush},
+	{"undo-flush", in(restorePage, "Find the time of the mistake", "Roll the cluster back"), undoFlush},
+	{"restore-keys", in(restorePage, "Undo a mistake"), restoreKeys},
 	{"empty-machines", in(restorePage, "Restore empty machines"), restoreEmptyMachines},
 	{"without-member", in(casesPage, "Without a member"), restoreWithoutMember},
 	{"whole-cluster", withStoppedNodes(), restoreBesideSurvivor},
@@ -35,11 +36,25 @@ func withStoppedNodes(cases ...string) []string {
 	return append(in(casesPage, stoppedSection), in(casesPage, cases...)...)
 }
 
+// R37: a plan on the standby prints the command that copies the keys back.
+func restoreKeys(s *site) {
+	a, b := s.start("abw")
+	page := s.section("Undo a mistake")
+	a.redis("SET visits 5", "OK")
+	a.redis("FLUSHALL", "OK")
+	a.redis("INCR visits", "1")
+	plan := b.do(page.next())
+	b.find(b.expect(page.next("104", b.find(plan, `--after (\d+)`)), 3), `differs +0 +"visits"`)
+	a.redis("GET kept", "1")
+	a.redis("GET visits", "1")
+	a.finish()
+}
+
 // R31: a plan prints the command that undoes a FLUSHALL, and that prints the one that salvages the
 // later writes. Nothing here would start a node again.
 func undoFlush(s *site) {
 	a, b := s.start("abw", quickArchive)
-	page := s.section("Undo a mistake")
+	page := s.section("Roll the cluster back")
 	a.do("replctl backup create")
 	a.redis("SET visits 5", "OK")
 	a.redis("FLUSHALL", "OK")
@@ -48,7 +63,7 @@ func undoFlush(s *site) {
 	a.redis("ACL SETUSER hired on '>secret'", "OK")
 	a.find(a.do(s.section("Find the time of the mistake").next("cart:1", "kept")), "clear: all keys")
 	plan := a.do(page.next())
-	a.find(plan, `(?s)with 4 writes.*would end: hired.*needs --force`)
+	a.find(plan, `(?s)use --keys.*STAY STOPPED.*with 4 writes.*would end: hired.*needs --force`)
 	a.redis("DBSIZE", "2")
 
 	restore := page.next("104", a.find(plan, `--after (\d+)`))

@@ -48,7 +48,7 @@ var untypedSections = map[string]string{
 	"members.md#Change peers by editing files":              "edits files; TestPeersChangedNodeByNode in internal/node does that",
 	salvageReference + "#Salvage":                           "introduces the page",
 	salvageReference + "#How long salvage works":            "describes a line of the status",
-	salvageReference + "#Resolve a conflict":                "undo-flush types the command from Undo a mistake",
+	salvageReference + "#Resolve a conflict":                "undo-flush types the command from Roll the cluster back",
 	"generations.md#Undo a restore":                         "TestUndoneWritesAreCountedAndSalvaged does that",
 	"repair.md#Repair a node":                               "lists the procedures of the other sections",
 }

@@ -72,7 +72,7 @@ func TestUndoFlushOfShards(t *testing.T) {
 	fill("undone")
 	var page *section
 	for _, s := range sections(t, restorePage) {
-		if strings.HasSuffix(s.name, "#Undo a mistake") {
+		if strings.HasSuffix(s.name, "#Roll the cluster back") {
 			page = s
 		}
 	}

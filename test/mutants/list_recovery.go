@@ -20,6 +20,21 @@ var targetMutants = []Mutant{
 	{Name: "download-trusts-leftover", Rule: "R26", Critical: true, File: "internal/archive/fetch.go",
 		Find:    " && hexSum(h) == f.Object",
 		Replace: "", Layers: layers(restoreProcedure.only("TestInterruptedRestoreReusesItsDownload"))},
+	{Name: "keys-ignore-earlier-writes", Rule: "R37", Critical: true, File: "internal/group/keyrestore/batch.go",
+		Find:    "facts.changed || r.isLast",
+		Replace: "r.isLast", Layers: layers(nodeTests.only("TestRestoreKeysVerdicts"))},
+	{Name: "keys-ignore-concurrent-writes", Rule: "R37", Critical: true, File: "internal/group/keyrestore/batch.go",
+		Find:    "w.watcher.Dirty() || ",
+		Replace: "", Layers: layers(nodeTests.only("TestClientWinsOverStagedKey"))},
+	{Name: "keys-ignore-concurrent-flush", Rule: "R37", Critical: true, File: "internal/group/keyrestore/batch.go",
+		Find:    "case now != r.watched:",
+		Replace: "case false:", Layers: layers(nodeTests.only("TestClientWinsOverStagedKey"))},
+	{Name: "keys-resume-after-flush", Rule: "R37", Critical: true, File: "internal/group/keyrestore/changed_keys.go",
+		Find:    "return errFlushed(db)",
+		Replace: "return nil", Layers: layers(nodeTests.only("TestClientWinsOverStagedKey"))},
+	{Name: "keys-evict-others", Rule: "R37", Critical: true, File: "internal/group/keyrestore/batch.go",
+		Find:    "case nears:",
+		Replace: "case nears && false:", Layers: layers(nodeTests.only("TestRestoreKeysOfFlushedDatabase"))},
 }
 
 var restoreProcedure = Layer{Name: "restore", Package: "./internal/restore"}

@@ -88,7 +88,8 @@ func (b *recoveryBench) run(ctx context.Context) error {
 		return err
 	}
 	for _, job := range []func(context.Context) error{
-		b.loadData, b.copyTables, b.backUp, b.seed, b.verify, b.export, b.undoFlush, b.recoverSite, b.importDump,
+		b.loadData, b.copyTables, b.backUp, b.seed, b.verify, b.export, b.undoFlush, b.recoverSite,
+		b.restoreKeys, b.importDump,
 	} {
 		if err := b.awaitHealthy(ctx); err != nil {
 			return err

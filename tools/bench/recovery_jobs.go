@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -125,6 +126,27 @@ func (b *recoveryBench) undoFlush(ctx context.Context) error {
 		return err
 	}
 	return b.restore(ctx, "Undoing a `FLUSHALL`", "Its pause for clients", "--to-time", before, "--force")
+}
+
+// restoreKeys copies all keys back after a flush, unless the release cannot.
+func (b *recoveryBench) restoreKeys(ctx context.Context) error {
+	help, err := b.cluster.Replctl(ctx, "restore", "--help")
+	if err != nil || !strings.Contains(help, "--keys") {
+		return err
+	}
+	if err := b.replctl(ctx, b.active, "checkpoints", "--create"); err != nil {
+		return err
+	}
+	b.settle(ctx)
+	client := b.client(b.active)
+	if err := errors.Join(client.FlushAll(ctx).Err(), client.Close()); err != nil {
+		return err
+	}
+	args := []string{"restore", "--keys", "*", "--before", "CLEAR", "--since", "1m"}
+	if err := b.timeCommand(ctx, "Copying all keys back", args...); err != nil {
+		return err
+	}
+	return b.checkKeys(ctx, b.client(b.active))
 }
 
 func (b *recoveryBench) recoverSite(ctx context.Context) error {

@@ -131,6 +131,8 @@ var Entries = []Entry{
 		"Recent local checkpoints"},
 	{OfGroup, Incoming, Directory, Ignored, MovedAside,
 		"A snapshot that is being received"},
+	{OfGroup, KeyRestore, Directory, Ignored, MovedAside,
+		"The earlier state of a running `restore --keys`"},
 	{OfGroup, IncomingBackup, Directory, Ignored, MovedAside,
 		"A backup that release 0.7.0 or earlier was downloading"},
 	{OfGroup, Diverged, Directory, Ignored, MovedAside,

@@ -40,6 +40,7 @@ const (
 	Checkpoints       = "checkpoints"
 	Ring              = "ring"
 	Incoming          = "incoming"
+	KeyRestore        = "key-restore"
 	IncomingBackup    = "incoming.backup"
 	Diverged          = "diverged"
 	SeededFromArchive = "seed.archive"

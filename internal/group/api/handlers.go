@@ -9,6 +9,7 @@ import (
 	"repld/internal/group/drill"
 	"repld/internal/group/election"
 	"repld/internal/group/history"
+	"repld/internal/group/keyrestore"
 	"repld/internal/group/membership"
 	"repld/internal/group/salvage"
 	"repld/internal/group/store"
@@ -47,6 +48,7 @@ type Handlers struct {
 	Hold     Hold
 	History  *history.History
 	Salvage  *salvage.Service
+	Keys     *keyrestore.Service
 	Archiver *archiving.Archiver
 	Seeder   *archiving.Seeder
 	Shipper  *archiving.Shipper // nil without log shipping
@@ -92,6 +94,9 @@ func (h *Handlers) NewServer(logger *slog.Logger) *admin.Server {
 	admin.HoldReplay.Handle(s, h.holdReplay)
 	admin.Salvage.Handle(s, h.Salvage.Salvage)
 	admin.Salvage.Intercept(s, h.aroundSalvage)
+	admin.StartKeyRestore.Handle(s, h.Keys.Start)
+	admin.FindKeyTarget.Handle(s, h.Keys.FindTarget)
+	admin.RestoreKeys.Handle(s, h.Keys.Restore)
 	admin.Backup.Handle(s, h.backup)
 	admin.Checkpoints.Handle(s, h.checkpoints)
 	admin.Reseed.Handle(s, h.reseed)

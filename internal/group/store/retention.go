@@ -38,7 +38,7 @@ type retention struct {
 	freeBytes      func() (int64, bool) // of the disk, less what must stay free
 	largestState   int64                // bytes, since seeding began
 
-	salvage func() (SalvageNeed, bool) // may be nil
+	salvage []func() (SalvageNeed, bool)
 
 	needsKnown func() bool // may be nil
 	diskFull   atomic.Bool

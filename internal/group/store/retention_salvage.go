@@ -2,7 +2,7 @@ package store
 
 import "repld/wal"
 
-// SalvageNeed is the log that a salvage needs to find its conflicts.
+// SalvageNeed is the log that a salvage or a restore of keys needs to find its conflicts.
 type SalvageNeed struct {
 	After wal.LSN // it needs the records after this
 	Bytes int64   // of the records that it reapplies, and so adds to the log
@@ -11,7 +11,7 @@ type SalvageNeed struct {
 // RetainLogForSalvage keeps the log that needs returns, up to [Store.SalvageLimit], unless the disk
 // is full. Call it before the store runs.
 func (s *Store) RetainLogForSalvage(needs func() (SalvageNeed, bool)) {
-	s.retention.salvage = needs
+	s.retention.salvage = append(s.retention.salvage, needs)
 }
 
 // SalvageLimit returns how large the log may grow for a salvage, in bytes.
@@ -33,12 +33,13 @@ func (r *retention) salvageLimit(need SalvageNeed) int64 {
 
 // keepForSalvage lowers the last LSN to trim.
 func (r *retention) keepForSalvage(target wal.LSN) wal.LSN {
-	if r.salvage == nil || r.diskFull.Load() {
+	if r.diskFull.Load() {
 		return target
 	}
-	need, ok := r.salvage()
-	if !ok {
-		return target
+	for _, needs := range r.salvage {
+		if need, ok := needs(); ok {
+			target = min(target, max(need.After, r.lastLSNOverBudget(r.salvageLimit(need))))
+		}
 	}
-	return min(target, max(need.After, r.lastLSNOverBudget(r.salvageLimit(need))))
+	return target
 }

@@ -189,6 +189,9 @@ func (s *Store) firstCheckpointDelay(every time.Duration) time.Duration {
 	if all := s.Ring.List(); len(all) > 0 {
 		return min(every, max(time.Second, every-time.Since(all[0].Created)))
 	}
+	if s.o.Alone && s.Log.Start().LSN > 0 { // as after an import: nothing else can undo a mistake
+		return 0
+	}
 	return min(every, time.Minute)
 }
 

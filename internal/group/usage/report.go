@@ -111,8 +111,13 @@ func (r *ranking) offer(database int, name []byte, typ string, sum admin.UsageSu
 		r.rest.Add(r.rows[n-1].UsageSum)
 		r.rows = r.rows[:n-1]
 	}
+	row := admin.UsageRow{Database: database, Type: typ, UsageSum: sum}
+	row.Name, row.Truncated = QuoteName(name)
+	r.rows = slices.Insert(r.rows, at, row)
+}
+
+// QuoteName returns a key or prefix in the form of [admin.UsageRow].
+func QuoteName(name []byte) (text string, truncated bool) {
 	quoted := strconv.Quote(string(name[:min(len(name), maxNameBytes)]))
-	r.rows = slices.Insert(r.rows, at, admin.UsageRow{
-		Database: database, Name: quoted[1 : len(quoted)-1], Truncated: len(name) > maxNameBytes, Type: typ, UsageSum: sum,
-	})
+	return quoted[1 : len(quoted)-1], len(name) > maxNameBytes
 }

@@ -191,13 +191,18 @@ func (s *Sequencer) Submit(ctx context.Context, fn func(backend.Sequence) error,
 
 // SubmitForClient implements backend.Backend.Submit.
 func (s *Sequencer) SubmitForClient(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
-	s.delayClient(ctx)
-	if err := s.awaitExpiryClock(ctx); err != nil {
+	if err := s.holdClient(ctx); err != nil {
 		done(0, err)
 		return
 	}
 	s.clientSubmissions.Add(1)
 	s.submit(ctx, fromClient, fn, done)
+}
+
+// holdClient waits for what precedes each submission of a client.
+func (s *Sequencer) holdClient(ctx context.Context) error {
+	s.delayClient(ctx)
+	return s.awaitExpiryClock(ctx)
 }
 
 // LookAhead implements backend.Backend.

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"repld/wal"
 )
 
 // The operations of a group. Each is declared here and nowhere else; see [Op] for the fields.
@@ -123,6 +125,21 @@ var (
 	Salvage = declare(Op[SalvageRequest, SalvageResult]{
 		Path: "/v1/salvage", Field: "salvage", RunsOn: ActiveNode,
 		NoActive: "cannot salvage: there is no active node; see replctl status",
+	})
+	// StartKeyRestore returns the position at which a run of [RestoreKeys] begins.
+	StartKeyRestore = declare(Op[None, wal.Position]{
+		Path: "/v1/keys/start", Field: "start", RunsOn: ActiveNode, OmitFailed: true,
+		ReadOnly: func(None) bool { return true },
+	})
+	// FindKeyTarget searches the log for the target of such a run.
+	FindKeyTarget = declare(Op[KeyTargetRequest, KeyTarget]{
+		Path: "/v1/keys/target", Field: "target", RunsOn: ActiveNode, OmitFailed: true,
+		ReadOnly: func(KeyTargetRequest) bool { return true },
+	})
+	// RestoreKeys copies keys from that target into the running group.
+	RestoreKeys = declare(Op[RestoreKeysRequest, RestoreKeysResult]{
+		Path: "/v1/keys/restore", Field: "keys", RunsOn: ActiveNode,
+		ReadOnly: func(r RestoreKeysRequest) bool { return r.Plan },
 	})
 	// Backup copies the state of a node into its archive.
 	Backup = declare(Op[BackupRequest, BackupResult]{

@@ -15,8 +15,9 @@ import (
 
 // EffectFilter selects effects by their kind and key: 'DEL user:*'.
 type EffectFilter struct {
-	op      layout.EffectKind // 0 = any
-	pattern []byte
+	op        layout.EffectKind // 0 = any
+	pattern   []byte
+	databases []int // all if empty
 }
 
 // Parse parses "KIND [PATTERN]", where KIND is DEL, SET, CLEAR or ANY. DEL also matches a clear of
@@ -45,13 +46,24 @@ func Parse(text string) (EffectFilter, error) {
 	return p, nil
 }
 
+// InDatabases returns a predicate that matches only in these databases, if there are any.
+func (p EffectFilter) InDatabases(list []int) EffectFilter {
+	p.databases = list
+	return p
+}
+
+// Covers reports whether the predicate can match in a database.
+func (p EffectFilter) Covers(db int) bool {
+	return len(p.databases) == 0 || db == layout.NoDatabase || slices.Contains(p.databases, db)
+}
+
 // NamesFlushes reports whether the predicate is CLEAR.
 func (p EffectFilter) NamesFlushes() bool { return p.op == layout.OpClear }
 
 // Matches reports whether the predicate matches e.
 func (p EffectFilter) Matches(e layout.Effect) bool {
 	switch {
-	case e.Conversion:
+	case e.Conversion || !p.Covers(e.Database):
 		return false
 	case e.Row == layout.RowCollection: // removing an element does not delete a key
 		return (p.op == 0 || p.op == layout.OpSet && e.Op == layout.OpSet) && e.Key != nil && glob.Match(p.pattern, e.Key, false)
@@ -68,7 +80,7 @@ func (p EffectFilter) Matches(e layout.Effect) bool {
 // MatchesKey reports whether the predicate matches the change of a key, with all of its rows. Every
 // change that leaves the key in existence counts as SET.
 func (p EffectFilter) MatchesKey(k *keychange.Key) bool {
-	e := layout.Effect{Op: layout.OpSet, Row: layout.RowKey, Key: []byte(k.Key)}
+	e := layout.Effect{Op: layout.OpSet, Row: layout.RowKey, Database: k.Database, Key: []byte(k.Key)}
 	if k.Deleted {
 		e.Op = layout.OpDelete
 	}

@@ -109,6 +109,16 @@ func (e *Events) EmitEvicted(t *kv.Txn, row []byte) {
 	}
 }
 
+// EmitRestored emits the events of a RESTORE for a key of the database that t has selected.
+func (e *Events) EmitRestored(t *kv.Txn, key []byte, created bool) {
+	if created && e.enabled(New) {
+		e.queueOnAppend(t, []Event{{New, "new", t.Database(), string(key)}})
+	}
+	if e.enabled(Generic) {
+		e.queueOnAppend(t, []Event{{Generic, "restore", t.Database(), string(key)}})
+	}
+}
+
 // EmitFieldsExpired emits hexpired for a hash whose expired fields t has removed, and del if no
 // field remains.
 func (e *Events) EmitFieldsExpired(t *kv.Txn, hash kv.ExpiringHash) {

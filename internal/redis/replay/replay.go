@@ -33,8 +33,8 @@ type Report struct {
 }
 
 var (
-	errMoved  = errors.New("a large value was renamed or moved, and its record does not hold the elements")
-	errChunks = errors.New("a long string was renamed or moved, or begun before the first record")
+	errMoved  = errors.New("a large value was renamed, moved or restored, and its record does not hold the elements")
+	errChunks = errors.New("a long string was renamed, moved or restored, or begun before the first record")
 	errEdited = errors.New("a large document was changed in part, and its record does not hold the rest")
 	errSource = errors.New("it may have been renamed to a key that is left out")
 )

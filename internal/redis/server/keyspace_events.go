@@ -72,3 +72,8 @@ func (s *Server) Expired(t *kv.Txn, row []byte) { s.events.EmitExpired(t, row) }
 
 // Evicted reports that t evicts the key of a meta row.
 func (s *Server) Evicted(t *kv.Txn, row []byte) { s.events.EmitEvicted(t, row) }
+
+// Restored reports that t gives a key of its selected database an earlier value.
+func (s *Server) Restored(t *kv.Txn, key []byte, created bool) {
+	s.events.EmitRestored(t, key, created)
+}

@@ -1,0 +1,268 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"repld/internal/operate/admin"
+	"repld/internal/recovery"
+	"repld/wal"
+)
+
+// keyFlags are the flags that only restore --keys has.
+type keyFlags struct {
+	patterns  []string
+	databases []int
+	replace   bool
+	resume    runStarts
+}
+
+func (f *keyFlags) register(cmd *cobra.Command) {
+	p := cmd.Flags()
+	p.StringArrayVar(&f.patterns, "keys", nil,
+		"copy the missing keys that match this `pattern` into the running cluster; can be repeated")
+	p.IntSliceVar(&f.databases, "db", nil,
+		"with --keys, only these `databases` (default: all, or those that --before CLEAR has flushed)")
+	p.BoolVar(&f.replace, "replace", false,
+		"with --keys and --force, also OVERWRITE the keys that exist with another value")
+	p.Var(&f.resume, "resume", "with --keys, continue the run that has printed this `start`")
+}
+
+// check refuses flags of the other forms of restore, or these flags without --keys.
+func (f *keyFlags) check(cmd *cobra.Command, args []string) error {
+	if f.patterns == nil {
+		if f.databases != nil || f.replace || f.resume != nil {
+			return usageError("--db, --replace and --resume need --keys")
+		}
+		return nil
+	}
+	for _, name := range []string{
+		"in-place", "whole-cluster", "as", "node", "members", "alone", "give-up", "take-over", "discard",
+		"digest", "latest", "epoch", "backup", "from", "of", "key-file", "generation",
+	} {
+		if cmd.Flags().Changed(name) {
+			return usageError("--keys copies from the running cluster's own history, so it takes no --%s", name)
+		}
+	}
+	if len(args) > 0 {
+		return usageError("--keys takes no argument like %q; quote each pattern, and give it its own --keys", args[0])
+	}
+	for _, pattern := range f.patterns {
+		if pattern == "" || !utf8.ValidString(pattern) {
+			return usageError("--keys %q is empty or not UTF-8; ? matches any byte, and * all keys", pattern)
+		}
+	}
+	return nil
+}
+
+// keyRestore is one call of restore --keys. Package keyrestore explains its steps.
+type keyRestore struct {
+	*app
+	keyFlags
+	restoreCommands
+	severalGroups bool // the command covers more than one group of the node
+	result        keyRestoreResult
+}
+
+// keyRestoreResult is the JSON output.
+type keyRestoreResult struct {
+	Plan    bool        `json:"plan"`
+	Groups  []*keyGroup `json:"groups"`
+	NoMatch []string    `json:"no_match,omitempty"` // groups that are left out
+	Command string      `json:"command,omitempty"`  // carries out a plan, or resumes a run
+	Undo    []string    `json:"undo,omitempty"`     // commands that undo --replace
+}
+
+// keyGroup is the part of one group.
+type keyGroup struct {
+	Group  string          `json:"group"`
+	Start  wal.Position    `json:"start"`
+	Target admin.KeyTarget `json:"target"`
+	Done   bool            `json:"done"`
+	admin.RestoreKeysResult
+
+	client *admin.Client
+}
+
+func (r *keyRestore) run(ctx context.Context, groups []admin.Group) error {
+	r.result.Plan = r.o.Plan
+	r.severalGroups = len(groups) > 1
+	if err := r.begin(ctx, groups); err != nil {
+		return err
+	}
+	if err := r.findTargets(ctx); err != nil {
+		return err
+	}
+	if err := cmp.Or(r.checkMatches(), r.checkConsent()); err != nil {
+		return err
+	}
+	if r.o.Plan {
+		r.result.Command = r.exactCommand().String()
+	} else {
+		r.announce()
+	}
+	err := r.copyKeys(ctx)
+	if err != nil {
+		err = r.explainInterruption(err)
+	}
+	code := exitOK
+	if !r.o.Plan && slices.ContainsFunc(r.result.Groups, func(g *keyGroup) bool { return g.Differs+g.Written > 0 }) {
+		code = exitDegraded
+	}
+	return cmp.Or(r.emit(r.result, r.write), err, exitSilently(code))
+}
+
+// begin selects the groups, and takes the start of the run in all of them at once.
+func (r *keyRestore) begin(ctx context.Context, groups []admin.Group) error {
+	if r.severalGroups && (r.o.ToLSN != 0 || r.o.After != 0) {
+		return usageError("each group has its own LSNs: add --group NAME, or use --to-time or --since")
+	}
+	groups, err := onlyGroups(groups, "--after", r.o.AfterByGroup)
+	if err == nil {
+		groups, err = onlyGroups(groups, "--resume", r.resume)
+	}
+	if err != nil {
+		return err
+	}
+	starts, errs := admin.StartKeyRestore.CallGroups(ctx, groups, admin.None{})
+	for i, g := range groups {
+		if admin.ReasonOf(errs[i]) == admin.ReasonUnknownPath {
+			errs[i] = fmt.Errorf("%w; --keys needs a data node and an active of release 0.8.0 or later", errs[i])
+		}
+		if errs[i] != nil {
+			return r.inGroup(g.Name, errs[i])
+		}
+		r.result.Groups = append(r.result.Groups,
+			&keyGroup{Group: g.Name, Start: cmp.Or(r.resume[g.Name], starts[i]), client: g.Client})
+	}
+	return nil
+}
+
+// onlyGroups returns the groups that the value of a flag names, or all if it is nil.
+func onlyGroups[V any](groups []admin.Group, flag string, named map[string]V) ([]admin.Group, error) {
+	for name := range named {
+		if !slices.ContainsFunc(groups, func(g admin.Group) bool { return g.Name == name }) {
+			return nil, usageError("%s names group %s, which does not exist or is not selected", flag, name)
+		}
+	}
+	return slices.DeleteFunc(groups, func(g admin.Group) bool {
+		_, ok := named[g.Name]
+		return named != nil && !ok
+	}), nil
+}
+
+func (r *keyRestore) inGroup(name string, err error) error {
+	if !r.severalGroups {
+		return err
+	}
+	return fmt.Errorf("group %s: %w", name, err)
+}
+
+func (r *keyRestore) progressOf(g *keyGroup) func(admin.Event) {
+	return func(e admin.Event) {
+		if r.severalGroups {
+			e.Message = g.Group + ": " + e.Message
+		}
+		r.showProgress(e)
+	}
+}
+
+// findTargets leaves out the groups in which --before matches nothing, unless those are all.
+func (r *keyRestore) findTargets(ctx context.Context) (err error) {
+	var found []*keyGroup
+	var unmatched []error
+	for _, g := range r.result.Groups {
+		g.Target, err = admin.FindKeyTarget.Call(ctx, g.client, admin.KeyTargetRequest{
+			Start: g.Start, ToLSN: r.o.ToLSN, ToTime: r.o.ToTime, Before: r.o.Before,
+			After: cmp.Or(r.o.AfterByGroup[g.Group], r.o.After), Since: r.o.Since, Databases: r.databases,
+		}, r.progressOf(g))
+		switch {
+		case err == nil:
+			found = append(found, g)
+		case admin.ReasonOf(err) == admin.ReasonNoMatch && r.o.AfterByGroup == nil:
+			unmatched = append(unmatched, r.inGroup(g.Group, err))
+			r.result.NoMatch = append(r.result.NoMatch, r.inGroup(g.Group, err).Error())
+		default:
+			return r.inGroup(g.Group, err)
+		}
+	}
+	if r.result.Groups = found; found == nil {
+		return errors.Join(unmatched...)
+	}
+	return nil
+}
+
+// checkMatches refuses to guess which of several matches is the mistake (R36).
+func (r *keyRestore) checkMatches() error {
+	if r.cmd.Flags().Changed("since") || r.cmd.Flags().Changed("after") {
+		return nil
+	}
+	var all []admin.Burst
+	for _, g := range r.result.Groups {
+		all = append(all, g.Target.Matches...)
+	}
+	slices.SortFunc(all, func(a, b admin.Burst) int { return a.First.Compare(b.First) })
+	var bursts recovery.Bursts
+	for _, b := range all {
+		bursts.Add(b)
+	}
+	if !bursts.AreFarApart() {
+		return nil
+	}
+	return admin.RefusedErrorf("%s", r.describeBursts(bursts))
+}
+
+func (r *keyRestore) checkConsent() error {
+	if !r.replace || r.o.Force || r.o.Plan {
+		return nil
+	}
+	return admin.RefusedErrorf("nothing was changed: --replace LOSES THE PRESENT VALUE of each matching "+
+		"key that had another at the target; --plan lists them\n%s\nto consent, run:\n  %s",
+		r.describeUndo(), r.exactCommand())
+}
+
+// announce prints what an operator needs if this process is killed.
+func (r *keyRestore) announce() {
+	r.endProgressBar()
+	if r.replace {
+		r.result.Undo = r.undoCommands()
+		fmt.Fprintln(r.terminal, r.describeUndo())
+	}
+	fmt.Fprintf(r.terminal, "if this run is interrupted, resume it with:\n  %s\n", r.resumeCommand(r.result.Groups))
+}
+
+// copyKeys restores one group after the other, so that a node has one scratch copy at a time.
+func (r *keyRestore) copyKeys(ctx context.Context) (err error) {
+	for _, g := range r.result.Groups {
+		g.RestoreKeysResult, err = admin.RestoreKeys.Call(ctx, g.client, admin.RestoreKeysRequest{
+			Keys: r.patterns, Databases: g.Target.Databases, LSN: g.Target.LSN, Hash: g.Target.Hash,
+			Start: g.Start, Replace: r.replace, Plan: r.o.Plan,
+		}, r.progressOf(g))
+		if err != nil {
+			return r.inGroup(g.Group, err)
+		}
+		g.Done = true
+	}
+	return nil
+}
+
+// explainInterruption adds the command that proceeds to the error of a run.
+func (r *keyRestore) explainInterruption(err error) error {
+	r.result.Command = ""
+	left := slices.DeleteFunc(slices.Clone(r.result.Groups), func(g *keyGroup) bool { return g.Done })
+	switch reason := admin.ReasonOf(err); {
+	case r.o.Plan, reason == admin.ReasonTargetTooOld && !r.severalGroups && r.resume == nil:
+		return err
+	case reason == admin.ReasonNotResumable:
+		return fmt.Errorf("%w\nthis run cannot be resumed; a new one also restores the keys that were "+
+			"deleted meanwhile:\n  %s", err, r.exactCommand("resume"))
+	}
+	r.result.Command = r.resumeCommand(left).String()
+	return fmt.Errorf("%w\nto resume, so that no key returns twice, run:\n  %s", err, r.result.Command)
+}

@@ -1,0 +1,97 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"repld/wal"
+)
+
+// runStarts is the value of --resume: the position at which a run began, for each of its groups.
+type runStarts map[string]wal.Position
+
+func (s *runStarts) Type() string { return "start" }
+
+func (s *runStarts) Set(text string) error {
+	*s = runStarts{}
+	for item := range strings.SplitSeq(text, ",") {
+		group, position, _ := strings.Cut(item, "=")
+		var epoch, lsn, hash uint64
+		_, err := fmt.Sscanf(position, "%d-%d-%x", &epoch, &lsn, &hash)
+		start := wal.Position{Epoch: wal.Epoch(epoch), LSN: wal.LSN(lsn), Hash: wal.Hash(hash)}
+		if err != nil || lsn == 0 || formatStart(start) != position {
+			return errors.New("want the value that the interrupted run has printed")
+		}
+		(*s)[group] = start
+	}
+	return nil
+}
+
+func (s *runStarts) String() string {
+	var items []string
+	for _, group := range slices.Sorted(maps.Keys(*s)) {
+		items = append(items, group+"="+formatStart((*s)[group]))
+	}
+	return strings.Join(items, ",")
+}
+
+func formatStart(p wal.Position) string {
+	return fmt.Sprintf("%d-%d-%016x", p.Epoch, p.LSN, uint64(p.Hash))
+}
+
+// exactCommand returns a command that has the same targets at any later time, and the consent that
+// it needs.
+func (r *keyRestore) exactCommand(without ...string) commandLine {
+	without = append(without, "plan", "timeout", "force")
+	line := r.withTime(r.relativeTime(), without...)
+	if r.o.Before != "" {
+		after := groupLSNs{byGroup: map[string]wal.LSN{}}
+		for _, g := range r.result.Groups {
+			after.byGroup[g.Group] = g.Target.LSN
+		}
+		if !r.severalGroups {
+			after = groupLSNs{lsn: r.result.Groups[0].Target.LSN}
+		}
+		line = r.typed(append(without, "since", "after")...).with("--after", after.String())
+	}
+	if r.replace {
+		line = line.with("--force")
+	}
+	return line
+}
+
+// resumeCommand returns the command that continues the run in some of its groups.
+func (r *keyRestore) resumeCommand(groups []*keyGroup) commandLine {
+	starts := runStarts{}
+	for _, g := range groups {
+		starts[g.Group] = g.Start
+	}
+	return r.exactCommand("resume").with("--resume", starts.String())
+}
+
+// undoCommands returns, for each group, the command that restores the values at the start.
+func (r *keyRestore) undoCommands() (commands []string) {
+	for _, g := range r.result.Groups {
+		line := r.typed("plan", "timeout", "force", "resume", "db", "before", "since", "after", "to-time", "to-lsn")
+		if r.severalGroups {
+			line = line.with("--group", g.Group)
+		}
+		if g.Target.Databases != nil {
+			line = line.with("--db", joinNumbers(g.Target.Databases))
+		}
+		commands = append(commands, line.with("--to-lsn", fmt.Sprint(g.Start.LSN), "--force").String())
+	}
+	return commands
+}
+
+func joinNumbers(list []int) string {
+	var texts []string
+	for _, n := range list {
+		texts = append(texts, strconv.Itoa(n))
+	}
+	return strings.Join(texts, ",")
+}

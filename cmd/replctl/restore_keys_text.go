@@ -1,0 +1,175 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"repld/internal/base/bytesize"
+	"repld/internal/base/plural"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
+)
+
+const (
+	// printedKeys is how many of the listed keys of a group the text has.
+	printedKeys = 50
+	// rollbackIsFasterFrom is the size of keys from which a rollback saves much time, because it
+	// writes none of them again.
+	rollbackIsFasterFrom = 1 << 30
+)
+
+func (r *keyRestore) write(w io.Writer) {
+	for _, g := range r.result.Groups {
+		if g.Base == "" { // it has not begun, or its answer was lost
+			continue
+		}
+		r.writeTarget(w, g)
+		r.writeCounts(w, g)
+		writeKeyTables(w, g.RestoreKeysResult)
+	}
+	for _, reason := range r.result.NoMatch {
+		fmt.Fprintf(w, "left out %s\n", escape.Line(reason))
+	}
+	switch {
+	case slices.ContainsFunc(r.result.Groups, func(g *keyGroup) bool { return !g.Done }):
+	case r.o.Plan:
+		r.writePlanEnd(w)
+	case slices.ContainsFunc(r.result.Groups, func(g *keyGroup) bool { return g.Differs > 0 }):
+		fmt.Fprintf(w, "to see how those that differ can be overwritten, run:\n  %s\n",
+			r.resumeCommand(r.result.Groups).with("--replace", "--plan"))
+	}
+}
+
+func (r *keyRestore) writeTarget(w io.Writer, g *keyGroup) {
+	t := g.Target
+	fmt.Fprintf(w, "the target of group %s is LSN %d", g.Group, t.LSN)
+	if !t.Time.IsZero() {
+		fmt.Fprintf(w, ", written at %s", t.Time.Format(time.RFC3339Nano))
+	}
+	if t.Databases != nil {
+		fmt.Fprintf(w, ", in database %s", joinNumbers(t.Databases))
+	}
+	fmt.Fprintln(w)
+	if len(t.Matches) > 0 {
+		fmt.Fprintf(w, "  that is just before the match of %q at %s\n",
+			r.o.Before, t.Matches[0].First.Format(time.RFC3339Nano))
+	}
+	for _, part := range t.Unsearched {
+		fmt.Fprintf(w, "  WARNING: %s\n", escape.Line(part))
+	}
+}
+
+func (r *keyRestore) writeCounts(w io.Writer, g *keyGroup) {
+	restored, replaced := "restored", "replaced"
+	if r.o.Plan {
+		restored, replaced = "would restore", "would replace"
+	}
+	fmt.Fprintf(w, "  %s %s\n", restored, plural.Count(g.Restored, "missing key"))
+	line := func(format string, n uint64) {
+		if n > 0 {
+			fmt.Fprintf(w, "  "+format+"\n", plural.Count(n, "key"))
+		}
+	}
+	line(replaced+" %s with another value or TTL", g.Replaced)
+	line("left alone: %s with the target's value", g.Same)
+	line("left alone: %s with ANOTHER VALUE or TTL", g.Differs)
+	line("left alone: %s with ANOTHER VALUE or TTL, written since the run began", g.Written)
+	line("left out: %s deleted since the run began", g.Deleted)
+	line("left out: %s whose TTL has passed", g.Expired)
+	if g.Done && g.KeyCounts == (admin.KeyCounts{}) {
+		fmt.Fprintf(w, "  the target has %s, and NONE MATCHES\n", plural.Count(g.TargetKeys, "key"))
+	}
+}
+
+func writeKeyTables(w io.Writer, r admin.RestoreKeysResult) {
+	var sums, keys [][]string
+	addSum := func(s admin.UsageSum, first ...string) {
+		sums = append(sums, append(first, fmt.Sprint(s.Keys), bytesize.Format(s.Bytes)))
+	}
+	for _, p := range r.Prefixes {
+		addSum(p.UsageSum, cmp.Or(usageName(p), "(no prefix)"), fmt.Sprint(p.Database), p.Type)
+	}
+	if r.OtherPrefixes.Keys > 0 {
+		addSum(r.OtherPrefixes, "(all others)", "-", "-")
+	}
+	if sums != nil {
+		fmt.Fprintln(w)
+		writeTable(w, []string{"PREFIX", ">DB", "TYPE", ">KEYS", ">SIZE"}, sums)
+	}
+	for _, k := range r.Listed[:min(len(r.Listed), printedKeys)] {
+		name := usageName(admin.UsageRow{Name: k.Name, Truncated: k.Truncated})
+		keys = append(keys, []string{string(k.Verdict), fmt.Sprint(k.Database), `"` + name + `"`})
+	}
+	if keys != nil {
+		fmt.Fprintln(w)
+		writeTable(w, []string{"VERDICT", ">DB", "KEY"}, keys)
+	}
+	if more := r.Replaced + r.Differs + r.Written - uint64(len(keys)); more > 0 {
+		fmt.Fprintf(w, "… and %d more; -o json lists up to %d\n", more, admin.MaxListedKeys)
+	}
+	if sums != nil || keys != nil {
+		fmt.Fprintln(w)
+	}
+}
+
+func (r *keyRestore) writePlanEnd(w io.Writer) {
+	fmt.Fprintln(w, "matching keys that were DELETED ON PURPOSE since the target return too")
+	if slices.ContainsFunc(r.result.Groups, rollbackIsFaster) {
+		fmt.Fprintln(w, "replctl restore --in-place is much faster for this much data, but undoes all "+
+			"later writes, and applications must stay stopped until their salvage has ended")
+	}
+	if r.replace {
+		fmt.Fprintln(w, r.describeUndo())
+	}
+	fmt.Fprintf(w, "nothing was changed; to restore exactly this, run:\n  %s\n", r.result.Command)
+}
+
+func rollbackIsFaster(g *keyGroup) bool {
+	const keyCost = 256 // the bytes that take as long to write as one more key
+	work := g.Bytes + keyCost*int64(g.Restored+g.Replaced)
+	return g.Target.Undo.Archived && work >= rollbackIsFasterFrom
+}
+
+func (r *keyRestore) describeBursts(bursts []admin.Burst) string {
+	var text strings.Builder
+	fmt.Fprintf(&text, "nothing was changed: the matches of %q are far apart in time, so the first may "+
+		"not be the mistake\n", r.o.Before)
+	var rows [][]string
+	largest := bursts[0]
+	for _, b := range bursts {
+		rows = append(rows, []string{
+			b.First.Format(time.RFC3339Nano), b.Last.Sub(b.First).Round(time.Second).String(),
+			fmt.Sprint(b.Records), fmt.Sprint(b.Effects),
+		})
+		if b.Effects >= largest.Effects {
+			largest = b
+		}
+	}
+	writeTable(&text, []string{"SINCE", ">FOR", ">RECORDS", ">MATCHES"}, rows)
+	fmt.Fprintf(&text, "give the time of the mistake in --since; for the line with the most matches, run:\n  %s",
+		r.typed().with("--since", largest.First.Format(time.RFC3339Nano)))
+	return text.String()
+}
+
+// describeUndo says how and until when the replacement of keys can be undone.
+func (r *keyRestore) describeUndo() string {
+	lines := []string{"an undo of --replace gives ALL matching keys their values from the start of the run"}
+	for i, command := range r.undoCommands() {
+		span, limit := r.result.Groups[i].Target.Undo, ""
+		if !span.Until.IsZero() {
+			limit = " until " + span.Until.Format(time.RFC3339) + ","
+		}
+		if span.Archived {
+			limit += " while the archive has that point"
+		} else {
+			limit += fmt.Sprintf(" unless the log grows by %s first, including the restored keys",
+				bytesize.Format(span.LogBytes))
+		}
+		lines = append(lines, "it is possible"+limit+":", "  "+command)
+	}
+	return strings.Join(lines, "\n")
+}

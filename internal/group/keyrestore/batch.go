@@ -1,0 +1,245 @@
+package keyrestore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"repld/internal/base/membudget"
+	"repld/internal/kv"
+	"repld/internal/kv/keychange"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/backend"
+)
+
+// candidate is a matching key of the target.
+type candidate struct {
+	key   []byte
+	entry kv.Entry
+	bytes int64 // known once it is read
+
+	// Of the current round.
+	watcher *backend.Watcher
+	verdict admin.KeyVerdict
+	done    bool // the verdict is carried out
+}
+
+func (k *candidate) isWritten() bool {
+	return k.verdict == admin.KeyRestored || k.verdict == admin.KeyReplaced
+}
+
+// maxRounds is how often the expiry of fields may change a key before it counts as written.
+const maxRounds = 10
+
+// copyBatch decides on keys of one database, which are in order, and writes those that it may.
+func (r *run) copyBatch(ctx context.Context, db int, keys []*candidate) (err error) {
+	pending := slices.Clone(keys)
+	for n := 1; len(pending) > 0 && err == nil; n++ {
+		r.changed.from = keychange.Name{Database: db, Key: string(pending[0].key)}
+		err = (&round{run: r, db: db, keys: pending, isLast: n == maxRounds}).execute(ctx)
+		pending = slices.DeleteFunc(pending, func(k *candidate) bool { return k.done })
+	}
+	for _, k := range keys {
+		if k.done {
+			r.count(db, k)
+		}
+	}
+	return err
+}
+
+// round takes some keys through the steps of the package comment.
+type round struct {
+	*run
+	db      int
+	keys    []*candidate
+	isLast  bool
+	watched kv.DatabaseVersion
+	staged  int64 // bytes of a missing key that the size of the data does not include yet
+
+	// The next record.
+	next        []keyWrite
+	rows, bytes int
+}
+
+type keyWrite struct {
+	*candidate
+	copy *kv.KeyCopy
+}
+
+func (r *round) execute(ctx context.Context) error {
+	for _, k := range r.keys {
+		k.watcher = new(backend.Watcher)
+		defer r.o.Seq.Unwatch(k.watcher)
+	}
+	if err := r.watch(ctx); err != nil {
+		return err
+	}
+	if err := r.followLog(ctx); err != nil {
+		return err
+	}
+	if err := r.o.Store.State.Use(ctx, r.decideAll); err != nil {
+		return err
+	}
+	for _, k := range r.keys {
+		if k.done {
+			continue
+		}
+		if err := r.add(ctx, k); err != nil {
+			return err
+		}
+	}
+	return r.writeNext(ctx)
+}
+
+func (r *round) watch(ctx context.Context) error {
+	if r.req.Plan {
+		return nil
+	}
+	return r.o.Seq.RunAsClient(ctx, func(seq backend.Sequence) error {
+		for _, k := range r.keys {
+			seq.Watch(r.db, [][]byte{k.key}, k.watcher)
+		}
+		return seq.Record(r.o.Now(), func(t *kv.Txn) error {
+			r.watched = t.DatabaseVersion(r.db)
+			return nil
+		})
+	})
+}
+
+func (r *round) decideAll(ctx context.Context, state *kv.Store) (err error) {
+	now := r.o.Now()
+	past, present := r.past.View(now), state.View(now)
+	defer func() { err = cmp.Or(err, past.Close(), present.Close()) }()
+	present.SelectDB(r.db)
+	for _, k := range r.keys {
+		facts, err := compare(ctx, value{k.entry, k.key, past}, present)
+		if err != nil {
+			return fmt.Errorf("key %.200q: %w", k.key, err)
+		}
+		if facts.changed, err = r.changed.has(r.db, k.key); err != nil {
+			return err
+		}
+		facts.changed = facts.changed || r.isLast
+		k.verdict = decide(facts, r.req.Replace)
+		k.done = !k.isWritten()
+		r.pace.yield(ctx)
+	}
+	return nil
+}
+
+var errKeyChanged = errors.New("the key has changed while it was staged")
+
+// add reads a key, and adds it to the next record. A large one is written at once.
+func (r *round) add(ctx context.Context, k *candidate) error {
+	c, err := r.source.Read(r.db, k.key, k.entry, func(c *kv.KeyCopy) error {
+		if k.watcher.Dirty() {
+			return errKeyChanged
+		}
+		r.report(fmt.Sprintf("%d bytes of key %.60q read", c.Bytes(), k.key), 0)
+		if k.verdict == admin.KeyRestored {
+			r.staged = c.Bytes()
+		}
+		rows, size := c.NextRecord()
+		return r.write(ctx, rows, size, func(t *kv.Txn) error { return t.StageRows(c) })
+	})
+	defer c.End()
+	r.staged = 0
+	if errors.Is(err, errKeyChanged) {
+		return nil
+	}
+	rows, size := c.NextRecord()
+	if err == nil && (c.IsLarge() || r.rows+rows > kv.PartRows || r.bytes+size > kv.PartBytes) {
+		err = r.writeNext(ctx)
+	}
+	k.bytes = c.Bytes()
+	r.next = append(r.next, keyWrite{k, c})
+	r.rows += rows
+	r.bytes += size
+	if err != nil || !c.IsLarge() {
+		return err
+	}
+	return r.writeNext(ctx)
+}
+
+// writeNext writes the keys of the next record. Those that have changed stay pending.
+func (r *round) writeNext(ctx context.Context) error {
+	if r.next == nil {
+		return nil
+	}
+	skipped := make([]bool, len(r.next))
+	err := r.write(ctx, r.rows, r.bytes, func(t *kv.Txn) (err error) {
+		for i := 0; i < len(r.next) && err == nil; i++ {
+			skipped[i], err = r.put(t, r.next[i])
+		}
+		return err
+	})
+	for i, w := range r.next {
+		w.done = err == nil && !skipped[i]
+	}
+	r.next, r.rows, r.bytes = nil, 0, 0
+	return err
+}
+
+func (r *round) put(t *kv.Txn, w keyWrite) (skipped bool, _ error) {
+	exists, err := t.Exists(w.key)
+	if err != nil || w.watcher.Dirty() || (exists && !r.req.Replace) || w.entry.Expired(t.Now().UnixMilli()) {
+		return true, err
+	}
+	if w.entry.Type == kv.TypeModule && !t.Modules().Has(w.entry.Module()) {
+		return true, admin.RefusedErrorf("key %.200q has the type %s, which is no longer enabled; "+
+			"enable it with CONFIG SET", w.key, w.entry.TypeName())
+	}
+	r.o.Restored(t, w.key, !exists)
+	return false, t.PutKeyCopy(w.copy)
+}
+
+// write writes a record of about so many rows and bytes, unless the run is a plan.
+func (r *round) write(ctx context.Context, rows, size int, fn func(*kv.Txn) error) error {
+	r.pace.yield(ctx)
+	if r.req.Plan {
+		return context.Cause(ctx)
+	}
+	if err := r.scratchOptions("state").CheckSpace(int64(2 * size)); err != nil {
+		return admin.RefusedErrorf("the keys would fill the disk of %s: %v; free disk space", r.o.Node, err)
+	}
+	if err := r.followLog(ctx); err != nil { // so that a large key does not hold the log back
+		return err
+	}
+	account := r.o.Memory.Open(nil)
+	defer account.Close()
+	charge := account.NewCharge(membudget.Records)
+	if err := charge.Await(ctx, nil, membudget.Need{Bytes: size + kv.RecordMemory(rows, size)}); err != nil {
+		return fmt.Errorf("%w; wait until the clients of %s need less, or raise limits.memory", err, r.o.Node)
+	}
+	return r.o.Seq.RunAsClient(ctx, func(seq backend.Sequence) error {
+		return seq.Record(r.o.Now(), func(t *kv.Txn) error { return r.evaluate(t, fn) })
+	})
+}
+
+func (r *round) evaluate(t *kv.Txn, fn func(*kv.Txn) error) error {
+	switch now := t.DatabaseVersion(r.db); {
+	case !now.HasEpochOf(r.watched):
+		return errNotActive
+	case now != r.watched:
+		return errFlushed(r.db)
+	}
+	t.LinearizeExpiry()
+	t.SelectDB(r.db)
+	if err := fn(t); err != nil {
+		return err
+	}
+	if err := t.CountBytes(); err != nil {
+		return err
+	}
+	switch nears, counted := t.NearsSizeLimit(r.staged); {
+	case nears:
+		return admin.RefusedErrorf("more keys would take the data to 95 %% of its size limit, where other " +
+			"keys are evicted or writes are soon refused; raise limits.size or maxmemory, or delete keys")
+	case !counted:
+		return admin.RefusedErrorf("the data is still being counted for its size limit; " +
+			"wait until replctl usage shows the share that is used")
+	}
+	return nil
+}

@@ -1,0 +1,32 @@
+// Package keyrestore copies keys from an earlier state into the running group, for replctl restore
+// --keys (R37). It runs on the active, and writes ordinary records.
+//
+// A run is three requests. The caller keeps their results and the nodes keep nothing, so any later
+// active can resume it:
+//
+//  1. [Service.Start] returns the applied position, which is the start of the run.
+//  2. [Service.FindTarget] turns a time or an effect into a point at or before the start.
+//  3. [Service.Restore] builds the state at that point in a scratch directory, and goes through its
+//     matching keys in order. [decide] says what happens to each.
+//
+// # A client's write wins
+//
+// A key is written only if no record since the start has changed it, other than by expiry. That
+// includes the records of an earlier attempt, so a key returns at most once. Each batch of keys
+// takes these steps:
+//
+//	watch    register a watcher for each key, and wait until the earlier records are applied
+//	follow   read the log up to the applied position, and note its keys in [changedKeys]
+//	decide   compare each key with the present state
+//	write    under the sequencer lock, write the keys whose watchers are clean
+//
+// A record before the watch is found by the second step, and a later one by the last. A key with a
+// dirty watcher takes the steps again. A flush or swap of a selected database is found in the same
+// two ways, and ends the run.
+//
+// # A key appears whole
+//
+// A small key is one record. The rows of a large one are staged by [kv.KeyCopy] under an ID that is
+// marked as garbage, and its last record gives them to the key. After a crash or failover, the
+// usual sweep removes them (R24).
+package keyrestore

@@ -1,0 +1,64 @@
+package keyrestore
+
+import (
+	"bytes"
+	"slices"
+
+	"repld/internal/base/slots"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/redis/glob"
+)
+
+// selection is the keys that a request names.
+type selection struct {
+	patterns  [][]byte
+	databases []int      // in order
+	slots     *slots.Set // nil for all
+}
+
+func checkDatabases(list []int) error {
+	for _, db := range list {
+		if db < 0 || db >= kv.Databases {
+			return admin.UsageErrorf("database %d is not between 0 and %d", db, kv.Databases-1)
+		}
+	}
+	return nil
+}
+
+// newSelection leaves out what a shard cannot serve: its history may be older than cluster mode.
+func newSelection(req admin.RestoreKeysRequest, owned *slots.Set) selection {
+	s := selection{slots: owned}
+	for _, pattern := range req.Keys {
+		s.patterns = append(s.patterns, []byte(pattern))
+	}
+	for db := range kv.Databases {
+		isNamed := len(req.Databases) == 0 || slices.Contains(req.Databases, db)
+		if isNamed && (db == 0 || owned == nil) {
+			s.databases = append(s.databases, db)
+		}
+	}
+	return s
+}
+
+func (s selection) matches(key []byte) bool {
+	isMatch := func(pattern []byte) bool {
+		return string(pattern) == "*" || glob.Match(pattern, key, false) // as in KEYS, * has the empty key
+	}
+	return slices.ContainsFunc(s.patterns, isMatch) && (s.slots == nil || s.slots.Contains(slots.Of(key)))
+}
+
+// prefixes returns ordered prefixes, of which each matching key has exactly one.
+func (s selection) prefixes() (disjoint [][]byte) {
+	var all [][]byte
+	for _, pattern := range s.patterns {
+		all = append(all, glob.LiteralPrefix(pattern))
+	}
+	slices.SortFunc(all, bytes.Compare)
+	for _, prefix := range all {
+		if n := len(disjoint); n == 0 || !bytes.HasPrefix(prefix, disjoint[n-1]) {
+			disjoint = append(disjoint, prefix)
+		}
+	}
+	return disjoint
+}

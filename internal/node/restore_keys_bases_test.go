@@ -1,0 +1,84 @@
+//go:build integration
+
+package node
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/test/support/bubble"
+)
+
+// R35, R37: the archive has the base, the target and the start, after the log has lost all three.
+func TestRestoreKeysFromArchive(t *testing.T) { bubble.Test(t, testRestoreKeysFromArchive) }
+func testRestoreKeysFromArchive(t *testing.T) {
+	nodes, _ := newArchivingCluster(t, withSmallLog(128<<10))
+	a := nodes.nodes["a"]
+	c := a.inlineClient()
+	c.runAll("MSET k:1 old k:2 old")
+	a.backup(t)
+	c.runAll("SET k:1 new; sleep")
+	before := time.Now()
+	c.runAll("sleep; DEL k:1 k:2")
+	a.fillArchived(t, 1<<20)
+	req := a.keysBefore("DEL k:*", "k:*")
+	for _, to := range []admin.KeyTargetRequest{{ToTime: before}, {ToLSN: req.LSN}, {Before: "ANY k:*", Since: before}} {
+		if other, err := a.findKeys(to); err != nil || other.LSN != req.LSN || other.Hash != req.Hash {
+			t.Errorf("%+v has the target %+v, want %+v: %v", to, other, req, err)
+		}
+	}
+	c.runAll("SET k:2 1; DEL k:2")
+	a.fillArchived(t, 1<<20)
+	got := a.expectKeys(req, admin.KeyCounts{Restored: 1, Deleted: 1})
+	if !strings.HasPrefix(got.Base, "backup") || a.logStart().LSN <= req.Start.LSN {
+		t.Errorf("the base is %s, and the log starts at %s", got.Base, a.logStart())
+	}
+	c.runAll("GET k:1 = new")
+}
+
+// R37: without an archive, a restore reaches as far as a checkpoint and the log, and no further.
+func TestRestoreKeysWithoutArchive(t *testing.T) { bubble.Test(t, testRestoreKeysWithoutArchive) }
+func testRestoreKeysWithoutArchive(t *testing.T) {
+	nodes := startThreeNodes(t, withSmallLog(256<<10))
+	a, b := nodes.nodes["a"], nodes.nodes["b"]
+	expectReason := func(err error, want string) {
+		t.Helper()
+		if admin.ReasonOf(err) != want {
+			t.Fatalf("got %v, want the reason %s", err, want)
+		}
+	}
+	a.mustSet("k")
+	early := time.Now()
+	a.writeUntilTrimmed(a.logEnd().LSN + 10)
+	_, err := a.findKeys(admin.KeyTargetRequest{ToTime: early})
+	expectReason(err, admin.ReasonTargetTooOld)
+
+	nodes.waitSettled("a")
+	b.checkpoint(t)
+	a.del(t, "k")
+	req := a.keysBefore("DEL k", "k")
+	_, err = admin.RestoreKeys.Run(t.Context(), a.api(), req, nil)
+	expectReason(err, admin.ReasonTargetTooOld)
+	nodes.promote("b")
+	b.expectKeys(req, admin.KeyCounts{Restored: 1})
+
+	foreign := req
+	foreign.Start.Hash++
+	_, err = admin.RestoreKeys.Run(t.Context(), b.api(), foreign, nil)
+	expectReason(err, admin.ReasonNotResumable)
+	b.writeUntilTrimmed(b.logEnd().LSN + 10)
+	_, err = admin.RestoreKeys.Run(t.Context(), b.api(), req, nil)
+	expectReason(err, admin.ReasonNotResumable)
+}
+
+// R37: a target inside a frame has only the records before it.
+func TestRestoreKeysInsideFrame(t *testing.T) { bubble.Test(t, testRestoreKeysInsideFrame) }
+func testRestoreKeysInsideFrame(t *testing.T) {
+	a := startThreeNodes(t, nil).nodes["a"]
+	c := a.inlineClient()
+	sendTogether(c, strings.Split(strings.Repeat("INCR n;", 500)+"DEL n;SET m 1;DEL m", ";"))
+	a.expectKeys(a.keysBefore("DEL n", "*"), admin.KeyCounts{Restored: 1})
+	c.runAll("GET n = 500")
+}

@@ -1,0 +1,140 @@
+package admin
+
+import (
+	"time"
+
+	"repld/wal"
+)
+
+// Reasons of the errors of a restore of keys.
+const (
+	// ReasonNoMatch means that --before finds nothing in the log of a group.
+	ReasonNoMatch = "no-matching-record"
+	// ReasonTargetTooOld means that the active has no base or no log for the target.
+	ReasonTargetTooOld = "target-too-old"
+	// ReasonNotResumable means that no attempt with the same start can succeed.
+	ReasonNotResumable = "not-resumable"
+)
+
+// KeyTargetRequest asks for the point from which keys are restored. One of ToLSN, ToTime and Before
+// is set; they are as in [RestoreTarget].
+type KeyTargetRequest struct {
+	Start     wal.Position `json:"start"` // from [StartKeyRestore]; the search ends there
+	ToLSN     wal.LSN      `json:"to_lsn,omitempty"`
+	ToTime    time.Time    `json:"to_time,omitzero"`
+	Before    string       `json:"before,omitempty"`
+	After     wal.LSN      `json:"after,omitempty"`
+	Since     time.Time    `json:"since,omitzero"`
+	Databases []int        `json:"databases,omitempty"` // all if empty
+}
+
+// KeyTarget is the point from which keys are restored.
+type KeyTarget struct {
+	LSN  wal.LSN   `json:"lsn"`
+	Time time.Time `json:"time,omitzero"`
+	// Hash is the chain hash of the last frame that ends at or before LSN.
+	Hash wal.Hash `json:"hash"`
+	// Databases are those of the request, or those that the matches of CLEAR have flushed.
+	Databases []int `json:"databases,omitempty"`
+	// Matches has the first burst of matches, and the largest of the later ones that were read.
+	Matches    []Burst  `json:"matches,omitempty"`
+	Unsearched []string `json:"unsearched,omitempty"` // describes each range that could not be read
+	Undo       UndoSpan `json:"undo"`
+}
+
+// Burst is a series of matching records without a long pause.
+type Burst struct {
+	First   time.Time `json:"first"`
+	Last    time.Time `json:"last"`
+	Records uint64    `json:"records"`
+	Effects uint64    `json:"effects"`
+}
+
+// UndoSpan says how long the state at the start of a run can be built.
+type UndoSpan struct {
+	Archived bool      `json:"archived"`
+	Until    time.Time `json:"until,omitzero"` // zero if no time ends it
+	// LogBytes is how much more log the active can write before that ends, if it has no archive.
+	LogBytes int64 `json:"log_bytes,omitempty"`
+}
+
+// RestoreKeysRequest asks the active to copy keys from a target.
+type RestoreKeysRequest struct {
+	Keys      []string     `json:"keys"`                // glob patterns
+	Databases []int        `json:"databases,omitempty"` // all if empty
+	LSN       wal.LSN      `json:"lsn"`                 // of the [KeyTarget]
+	Hash      wal.Hash     `json:"hash"`                // of the [KeyTarget]
+	Start     wal.Position `json:"start"`               // keys that changed after it are left alone
+	Replace   bool         `json:"replace,omitempty"`
+	Plan      bool         `json:"plan,omitempty"`
+}
+
+// MaxListedKeys lets the largest result fit into one event.
+const MaxListedKeys = 500
+
+// KeyVerdict is what a restore does with a key.
+type KeyVerdict string
+
+// The verdicts. Only the first two write the key.
+const (
+	KeyRestored KeyVerdict = "restored" // it was missing
+	KeyReplaced KeyVerdict = "replaced" // it had another value or TTL
+	KeySame     KeyVerdict = "same"     // it has the target's value and TTL
+	KeyExpired  KeyVerdict = "expired"  // the target's TTL has passed
+	KeyDiffers  KeyVerdict = "differs"  // it has another value or TTL
+	KeyWritten  KeyVerdict = "written"  // like KeyDiffers, but it was written since the start
+	KeyDeleted  KeyVerdict = "deleted"  // it was deleted since the start
+)
+
+// KeyCounts counts keys by their verdict.
+type KeyCounts struct {
+	Restored uint64 `json:"restored"`
+	Replaced uint64 `json:"replaced"`
+	Same     uint64 `json:"same"`
+	Expired  uint64 `json:"expired"`
+	Differs  uint64 `json:"differs"`
+	Written  uint64 `json:"written"`
+	Deleted  uint64 `json:"deleted"`
+}
+
+// Add counts a key.
+func (c *KeyCounts) Add(v KeyVerdict) {
+	switch v {
+	case KeyRestored:
+		c.Restored++
+	case KeyReplaced:
+		c.Replaced++
+	case KeySame:
+		c.Same++
+	case KeyExpired:
+		c.Expired++
+	case KeyDiffers:
+		c.Differs++
+	case KeyWritten:
+		c.Written++
+	case KeyDeleted:
+		c.Deleted++
+	}
+}
+
+// ListedKey is a key that exists with another value than at the target.
+type ListedKey struct {
+	Database  int        `json:"database"`
+	Name      string     `json:"name"` // as in [UsageRow]
+	Truncated bool       `json:"truncated,omitempty"`
+	Verdict   KeyVerdict `json:"verdict"`
+}
+
+// RestoreKeysResult says what an attempt has done, also if it failed, or what a plan would do.
+type RestoreKeysResult struct {
+	Node       string `json:"node"`
+	Base       string `json:"base"`        // the checkpoint or backup with which the state began
+	TargetKeys int64  `json:"target_keys"` // all keys at the target, matching or not
+	KeyCounts
+	Listed []ListedKey `json:"listed,omitempty"`
+
+	// These describe the keys that are written.
+	Bytes         int64      `json:"bytes"`
+	Prefixes      []UsageRow `json:"prefixes,omitempty"`
+	OtherPrefixes UsageSum   `json:"other_prefixes"`
+}
