@@ -20,14 +20,17 @@ several groups, GROUP/NAME selects the group too.
 
 Only the last write to each key is considered. It is reapplied as an ordinary write on the active if
 the key has not changed since the histories diverged. Otherwise it is listed as a conflict for you
-to resolve. Expiry and eviction do not count as changes.
+to resolve. Expiry and eviction do not count as changes. Each transaction that is thus applied
+only in part is listed.
 
 FLUSHALL and FLUSHDB are never reapplied, nor is what --except matches. A key that may build on such
 a change is a conflict too.
 
 --resolve decides the conflicts among --keys. replace gives a key its undone value, and LOSES its
 present one. merge appends to lists and streams, and adds new fields and members to the other
-collections. add adds up counters. Neither removes anything, or is ever applied twice.`
+collections. add adds up counters. Neither removes anything, or is ever applied twice. Repeat
+your --except: the selected keys without a conflict are then reapplied as usual. Without it, those
+that have a value are left alone.`
 
 func (a *app) salvageCmd() *cobra.Command {
 	cmd := &cobra.Command{
@@ -66,7 +69,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 		cmd.Use, cmd.Short = "apply NAME...", "Reapply the writes that do not conflict"
 		cmd.Example = "  replctl salvage apply NAME --except 'DEL user:*' --except 'DEL cart:*'\n" +
 			"  replctl salvage apply g1/NAME g2/NAME --keys 'order:*'\n" +
-			"  replctl salvage apply NAME --keys cart --keys jobs --resolve merge"
+			"  replctl salvage apply NAME --except 'DEL cart:*' --keys cart:7 --keys jobs --resolve merge"
 	}
 	cmd.Long = cmd.Short + ".\n\n" + salvageHelp + "\n\nThe exit code is 3 if there are conflicts, or a SWAPDB, which is never repeated."
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -84,7 +87,7 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 	f.StringArrayVar(&except, "except", nil, "ignore matching `effects`, such as 'DEL user:*'; can be repeated")
 	f.StringVar((*string)(&req.Resolve), "resolve", "",
 		"`how` to resolve the conflicts among --keys: add, merge or replace")
-	f.IntVar(&req.Limit, "limit", 100, "maximum number of keys to list")
+	f.IntVar(&req.Limit, "limit", 100, "maximum number of keys, and of transactions, to list")
 	return cmd
 }
 
@@ -163,7 +166,8 @@ func salvageText(w io.Writer, r admin.SalvageResult) {
 	fmt.Fprintf(w, "\n  %s: %d %s, %d skipped as conflicts, %d already up to date, %d expired\n", plural.Count(r.Keys, "key"), r.Apply, done, r.Conflicts, r.Same, r.Expired)
 	if r.Conflicts > 0 {
 		fmt.Fprintf(w, "  to see the changes of a key: replctl diverged export %s --format table --keys KEY\n"+
-			"  to apply them: repeat salvage apply with --keys KEY, and --resolve add, merge or replace\n", r.Name)
+			"  to resolve one, where the records allow it: repeat this command with --keys KEY, "+
+			"and --resolve add, merge or replace\n", r.Name)
 	}
 	if r.Swaps > 0 {
 		fmt.Fprintf(w, "  %s of databases: not repeated; see replctl diverged export\n", plural.Count(r.Swaps, "swap"))
@@ -171,4 +175,36 @@ func salvageText(w io.Writer, r admin.SalvageResult) {
 	if r.Clears > 0 {
 		fmt.Fprintf(w, "  %s of all keys (FLUSHALL or FLUSHDB) skipped\n", plural.Count(r.Clears, "removal"))
 	}
+	partialTransactionsText(w, r)
+}
+
+func partialTransactionsText(w io.Writer, r admin.SalvageResult) {
+	if r.Partial == 0 {
+		return
+	}
+	fmt.Fprintf(w, "  WARNING: this salvage covers only a part of %s:\n",
+		plural.Count(r.Partial, "transaction"))
+	for _, x := range r.Transactions {
+		fmt.Fprintf(w, "    LSN %d: %s, but not %s",
+			x.LSN, joinSalvageKeys(x.Applied), joinSalvageKeys(x.Skipped))
+		if x.More > 0 {
+			fmt.Fprintf(w, "; %s not listed", plural.Count(x.More, "key"))
+		}
+		fmt.Fprintln(w)
+	}
+	if more := r.Partial - uint64(len(r.Transactions)); more > 0 {
+		fmt.Fprintf(w, "    … and %d more; see salvage show with a higher --limit or fewer --keys\n", more)
+	}
+}
+
+func joinSalvageKeys(keys []admin.SalvageKey) string {
+	var texts []string
+	for _, k := range keys {
+		text := fmt.Sprintf("%s%q", databasePrefix(k.Database), k.Key)
+		if k.Reason != "" {
+			text += " (" + k.Reason + ")"
+		}
+		texts = append(texts, text)
+	}
+	return strings.Join(texts, ", ")
 }

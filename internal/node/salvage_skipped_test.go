@@ -22,6 +22,9 @@ type salvageCase struct {
 	conflicts             string // the keys, sorted
 	want                  string // commands, each followed by " = " and its reply
 	limit                 int64  // of the size
+	writeRows             int    // the limit of the promoted node, until it restarts
+	// then continues the case, with the request that has been applied.
+	then func(c *cluster, req admin.SalvageRequest)
 }
 
 func (c inlineClient) runAll(commands string) {
@@ -44,6 +47,9 @@ func (c inlineClient) runAll(commands string) {
 func (c salvageCase) run(t *testing.T) {
 	nodes := startThreeNodes(t, func(name string, o *Options) {
 		laggedC(name, o)
+		if name == "c" && c.writeRows > 0 {
+			o.Limits.WriteRows = c.writeRows
+		}
 		if c.limit > 0 {
 			o.Limits.Size, o.Evict.Keys = settings.Size(c.limit), []string{"*"}
 		}
@@ -67,11 +73,11 @@ func (c salvageCase) run(t *testing.T) {
 	}
 	saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 	requireNoError(t, err)
+	req := admin.SalvageRequest{Name: saved[0].Name, Except: c.except, Keys: c.keys, Resolve: c.resolve}
 	for _, apply := range []bool{false, true, true} {
+		req.Apply = apply
 		var conflicts []string
-		r := n.salvageInParts(t, admin.SalvageRequest{
-			Name: saved[0].Name, Except: c.except, Keys: c.keys, Resolve: c.resolve, Apply: apply,
-		})
+		r := n.salvageInParts(t, req)
 		for _, item := range r.Items[:r.Conflicts] {
 			conflicts = append(conflicts, item.Key)
 		}
@@ -90,6 +96,10 @@ func (c salvageCase) run(t *testing.T) {
 		nodes.requireExactByteCount("c")
 	} else if v, err := n.compareDigests(t.Context()); err != nil || !v.OK {
 		t.Errorf("verify: %v, %v", v.Notes, err)
+	}
+	if c.then != nil {
+		c.writeRows = 0
+		c.then(nodes, req)
 	}
 }
 

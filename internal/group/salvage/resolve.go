@@ -3,6 +3,7 @@ package salvage
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 
 	"repld/internal/kv"
@@ -22,6 +23,7 @@ const (
 	reasonOlder       = "its changes are logged with its older contents; see replctl diverged export --keys"
 	reasonMixed       = "its changes are mixed with skipped ones; see replctl diverged export --keys"
 	reasonMaybeAdded  = "an earlier salvage may have added it; see replctl diverged export --keys"
+	reasonUnnamed     = "its change may be the mistake: add --except, or run salvage without --resolve"
 	reasonOtherType   = "it now holds another type"
 )
 
@@ -42,8 +44,8 @@ func (k *netEffect) noteSkipped(empties bool) {
 	}
 }
 
-// markSetting marks a record of a salvage, with the end of its suffix as the value. A merge thus
-// finds in the history which keys it must leave alone. Release 0.6.0 marks no record.
+// markSetting marks a record of a salvage, with the end of its suffix as the value. A later
+// salvage thus tells these writes from those of clients. Release 0.6.0 marks no record.
 const markSetting = "salvage"
 
 func (s *job) mark(t *kv.Txn) error { return t.StoreSetting(markSetting, s.suffix.to.String()) }
@@ -52,8 +54,9 @@ func (s *job) mark(t *kv.Txn) error { return t.StoreSetting(markSetting, s.suffi
 type recordWriter int
 
 const (
-	unmarkedWriter recordWriter = iota
-	salvageOfThis               // suffix
+	unmarkedWriter   recordWriter = iota
+	salvageOfThis                 // suffix
+	salvageOfSameLog              // a longer or shorter copy of it, which ends in the same epoch
 	salvageOfOther
 )
 
@@ -68,6 +71,8 @@ func writerOf(r wal.Record, end wal.Position) recordWriter {
 		case op.Kind != layout.KindSet || !bytes.Equal(op.Key, row):
 		case bytes.HasSuffix(op.Value, []byte(end.String())):
 			return salvageOfThis
+		case bytes.HasPrefix(op.Value, fmt.Appendf(nil, "\x00%d/", end.Epoch)):
+			return salvageOfSameLog
 		default:
 			return salvageOfOther
 		}
@@ -86,9 +91,23 @@ func checkResolution(req admin.SalvageRequest) error {
 	return nil
 }
 
-// resolve decides again on a conflict that the operator has chosen to resolve, and writes the key
-// if write is set. It reports whether it has dealt with the key.
-func (s *job) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
+// protectRestoredValues keeps a run with --resolve from changing the values that have no conflict,
+// unless it names the mistake. Its --keys often match what the mistake hit, too.
+func (s *job) protectRestoredValues(u linkedKeys) {
+	if s.req.Resolve == "" || s.except != nil {
+		return
+	}
+	for _, k := range u {
+		changes := k.verdict == admin.SalvageApply || k.verdict == admin.SalvageExpired
+		if changes && !k.touched && k.current.Type != 0 {
+			k.verdict, k.reason = admin.SalvageConflict, reasonUnnamed
+		}
+	}
+}
+
+// resolve decides again on a conflict that the operator has chosen to resolve, and writes the key.
+// It reports whether it has dealt with the key.
+func (s *job) resolve(t *kv.Txn, k *netEffect) (bool, error) {
 	how := s.req.Resolve
 	if how == "" || !s.selectsKey(k.Name) {
 		return false, nil
@@ -106,6 +125,9 @@ func (s *job) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
 		obstacle = reasonKept
 	}
 	resolvable := []string{reasonTouched, reasonStream, reasonKept, reasonRows, s.skippedReason()}
+	if !how.Combines() || k.accumulates() { // a merge of equal elements would add nothing
+		resolvable = append(resolvable, reasonEqual)
+	}
 	// A counter or list that began again can equal the present one by chance.
 	adds := how.Combines() && k.accumulates() && (obstacle == "" || obstacle == reasonMaybeAdded)
 	if !slices.Contains(resolvable, k.reason) && (k.verdict != admin.SalvageSame || !adds) {
@@ -119,9 +141,9 @@ func (s *job) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
 	case obstacle != "":
 		k.verdict, k.reason = admin.SalvageConflict, obstacle
 	default:
-		k.verdict, k.reason = admin.SalvageApply, "resolved by "+string(how)
+		k.verdict, k.reason = admin.SalvageApply, k.describeResolution(how)
 	}
-	if !write || k.verdict != admin.SalvageApply {
+	if k.verdict != admin.SalvageApply {
 		return true, nil
 	}
 	if err := s.mark(t); err != nil {
@@ -138,6 +160,21 @@ func (s *job) resolve(t *kv.Txn, k *netEffect, write bool) (bool, error) {
 	replacement := *k
 	replacement.touched = false
 	return true, replacement.write(t)
+}
+
+// describeResolution says how a key is resolved, and what a merge cannot know of its elements.
+func (k *netEffect) describeResolution(how admin.Resolution) string {
+	text := "resolved by " + string(how)
+	if how != admin.ResolveMerge || k.accumulates() {
+		return text
+	}
+	if k.touched {
+		text += "; elements that clients have removed since may return"
+	}
+	if k.entry.Type != kv.TypeSet {
+		text += "; equal numbers are not added up"
+	}
+	return text
 }
 
 // losesMovedValue is the rule for the source of a move: while a target is not written, what the
@@ -192,9 +229,9 @@ func (k *netEffect) obstacle(how admin.Resolution, collides bool) string {
 	case !isInteger && (!isCollection(typ) || typ == kv.TypeModule):
 		return reasonUnmergeable
 	case isInteger && how != admin.ResolveAdd:
-		return reasonUseAdd
+		return cmp.Or(k.obstacle(admin.ResolveAdd, collides), reasonUseAdd)
 	case !isInteger && how != admin.ResolveMerge:
-		return reasonUseMerge
+		return cmp.Or(k.obstacle(admin.ResolveMerge, collides), reasonUseMerge)
 	case present != 0 && present != typ:
 		return reasonOtherType
 	case !k.complete && k.entry.Rows != k.current.Rows && typ != kv.TypeStream:

@@ -40,9 +40,10 @@ type netEffect struct {
 
 	basis         valueBasis // of the changes up to lsn
 	nextBasis     valueBasis
-	maybeSalvaged bool // by a salvage of another suffix, or one without marks
-	salvaged      bool // a salvage of this suffix has written it
-	inOtherRange  bool // changed by records that a later restore has undone
+	maybeSalvaged bool         // by a salvage of another suffix, or one without marks
+	salvaged      bool         // a salvage of this suffix has written it
+	lastWriter    recordWriter // of the last modification
+	inOtherRange  bool         // changed by records that a later restore has undone
 
 	exceptedExpiry   int64 // the expiry time that the last excepted change left
 	expiredByMistake bool  // the last change deletes the key while it has that time

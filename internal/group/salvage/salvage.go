@@ -11,7 +11,6 @@ import (
 	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
 	"repld/internal/recovery/predicate"
-	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
@@ -62,6 +61,7 @@ type job struct {
 
 	sources, targets nameSet // of the records that may move a value or an element
 
+	conflicts  nameSet // reported as such, and not written by an earlier run
 	dependents nameSet // keys that build on a skipped change
 	kept       nameSet // sources whose value has gone to a key that is not written
 	// unwritten is indexed by hashName: what the key receives up to this LSN is not written.
@@ -79,7 +79,7 @@ func (sv *Service) Salvage(ctx context.Context, req admin.SalvageRequest, emit f
 	}
 	req.Node, req.Keys = cmp.Or(req.Node, sv.o.Node), cmp.Or(req.Keys, "*")
 	req.Limit = min(max(cmp.Or(req.Limit, 100), 0), 1000)
-	s := &job{Service: sv, req: req, emit: emit, now: sv.o.Now()}
+	s := &job{Service: sv, req: req, emit: emit, now: sv.o.Now(), conflicts: nameSet{}}
 	s.result = admin.SalvageResult{Name: req.Name, Applied: req.Apply}
 	var err error
 	if s.except, err = predicate.ParseList(req.Exceptions()); err != nil {
@@ -93,6 +93,10 @@ func (sv *Service) Salvage(ctx context.Context, req admin.SalvageRequest, emit f
 	s.result.Records = uint64(s.suffix.to.LSN - s.suffix.from.LSN)
 	defer s.keepLog()()
 	err = s.run(ctx)
+	if err != nil && s.writes() {
+		err = fmt.Errorf("salvage has stopped and may have reapplied some keys; "+
+			"repeat it once this step can succeed: %w", err)
+	}
 	return s.result, err
 }
 
@@ -135,7 +139,10 @@ func (s *job) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return s.salvageLibraries(ctx)
+	if err := s.salvageLibraries(ctx); err != nil {
+		return err
+	}
+	return s.reportPartialTransactions(ctx)
 }
 
 // phase selects the keys of one pass over all parts.
@@ -204,85 +211,18 @@ func (s *job) processPartition(ctx context.Context, part uint64) error {
 	return nil
 }
 
-// writeBatch decides on a batch of keys and writes the unmodified ones as one record. Clients may
-// write between the history scan and this write. A watcher, registered under the sequencer's lock
-// before the scan, detects that.
-func (s *job) writeBatch(ctx context.Context, seen *conflictScanner, batch []linkedKeys) error {
-	if len(batch) == 0 {
-		return nil
-	}
-	for range salvageTries {
-		w := new(backend.Watcher)
-		w.MarkExisting()
-		done, err := s.tryWriteBatch(ctx, seen, batch, w)
-		s.o.Group.Unwatch(w)
-		if done || err != nil {
-			return err
-		}
-	}
-	return fmt.Errorf("the batch that includes key %q was not written, because clients keep modifying its keys", batch[0][0].Key)
-}
-
-func (s *job) tryWriteBatch(ctx context.Context, seen *conflictScanner, batch []linkedKeys, w *backend.Watcher) (bool, error) {
-	at, err := s.submit(ctx, func(seq backend.Sequence) error {
-		for _, k := range slices.Concat(batch...) {
-			seq.Watch(k.Database, [][]byte{[]byte(k.Key)}, w)
-		}
-		return nil
-	})
-	if err != nil {
-		return false, err
-	}
-	if err := seen.scanTo(ctx, at); err != nil {
-		return false, err
-	}
-	stale := false
-	_, err = s.submit(ctx, func(seq backend.Sequence) error {
-		if stale = w.Dirty(); stale {
-			return nil
-		}
-		return seq.Record(s.now, func(t *kv.Txn) error {
-			for _, u := range batch {
-				if err := s.decideAndWrite(t, u); err != nil {
-					return fmt.Errorf("key %.200q of database %d: %w", u[0].Key, u[0].Database, err)
-				}
-			}
-			return nil
-		})
-	})
-	return !stale && err == nil, err
-}
-
-// runTxn runs fn as one record and waits for its outcome.
-func (s *job) runTxn(ctx context.Context, fn func(*kv.Txn) error) (wal.LSN, error) {
-	return s.submit(ctx, func(seq backend.Sequence) error { return seq.Record(s.now, fn) })
-}
-
-// submit evaluates fn in the sequencer and waits for its outcome.
-func (s *job) submit(ctx context.Context, fn func(backend.Sequence) error) (wal.LSN, error) {
-	type outcome struct {
-		lsn wal.LSN
-		err error
-	}
-	done := make(chan outcome, 1)
-	s.o.Group.Submit(ctx, fn, func(lsn wal.LSN, err error) { done <- outcome{lsn, err} })
-	select {
-	case o := <-done:
-		return o.lsn, o.err
-	case <-ctx.Done():
-		return 0, context.Cause(ctx)
-	}
-}
-
 func (s *job) reportKeys(keys netEffects) {
 	for _, k := range keys {
 		if !s.selectsKey(k.Name) {
 			continue
 		}
-		item := admin.SalvageItem{Database: k.Database, Key: k.Key[:min(len(k.Key), 256)], Op: "set",
+		item := admin.SalvageItem{Database: k.Database, Key: shortKey(k.Key), Op: "set",
 			Bytes: k.bytes(), LSN: k.lsn, Verdict: k.verdict, Reason: k.reason}
 		if k.deleted() {
 			item.Op = "del"
+		}
+		if k.verdict == admin.SalvageConflict && !k.salvaged {
+			s.conflicts.add(k.Name)
 		}
 		s.addResultItem(item)
 	}

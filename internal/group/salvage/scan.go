@@ -17,17 +17,12 @@ type historyCursor struct {
 	at      wal.Position // it has read up to here
 	// carried is the number of upcoming records that a point-in-time promotion rewrote. They belong
 	// to the old history.
-	carried int
-	// merges is set if the salvage needs to know of earlier salvages of its suffix.
-	merges    bool
+	carried   int
 	suffixEnd wal.Position
 }
 
 func (s *job) newHistoryCursor() historyCursor {
-	return historyCursor{
-		service: s.Service, at: s.suffix.fork, carried: s.shared,
-		merges: s.req.Resolve.Combines(), suffixEnd: s.suffix.to,
-	}
+	return historyCursor{service: s.Service, at: s.suffix.fork, carried: s.shared, suffixEnd: s.suffix.to}
 }
 
 // readTo calls fn for each further write up to lsn.
@@ -47,9 +42,7 @@ func (c *historyCursor) readTo(ctx context.Context, lsn wal.LSN, fn func(partRec
 				return err
 			}
 			decoded := partRecord{Record: changes, Removal: isRemoval(changes)}
-			if c.merges {
-				decoded.Writer = writerOf(r, c.suffixEnd)
-			}
+			decoded.Writer = writerOf(r, c.suffixEnd)
 			return fn(decoded)
 		})
 	})
@@ -108,7 +101,8 @@ func (h *conflictScanner) scanRecord(r partRecord) {
 		default:
 			k.touched, k.reapplied, k.trimmed = true, !k.touched && k.isWrittenBy(changed), false
 			k.salvaged = k.salvaged || r.Writer == salvageOfThis
-			k.maybeSalvaged = k.maybeSalvaged || r.Writer == salvageOfOther || k.reapplied
+			k.maybeSalvaged = k.maybeSalvaged || r.Writer > salvageOfThis || k.reapplied
+			k.lastWriter = r.Writer
 		}
 	}
 	for _, changed := range changes.Libraries {

@@ -16,6 +16,8 @@ import (
 // Reasons for a conflict.
 const (
 	reasonTouched    = "changed in the new history"
+	reasonEqual      = "both histories changed it to this value, so it may lack the undone change"
+	reasonTooLarge   = "too large for one write: raise limits.write_rows, or see replctl diverged export"
 	reasonSwapped    = "its database was swapped"
 	reasonStream     = "a stream is salvaged only with --resolve merge"
 	reasonExcepted   = "depends on a change excluded by --except"
@@ -33,7 +35,7 @@ const (
 	reasonSlot       = "its slot belongs to another group"
 )
 
-// decideAndWrite gives the keys of a unit their verdicts and, if that is asked for, writes them.
+// decideAndWrite gives the keys of a unit their verdicts, and writes them to t.
 func (s *job) decideAndWrite(t *kv.Txn, u linkedKeys) error {
 	held := map[kv.ID]bool{}
 	for _, k := range u {
@@ -57,13 +59,13 @@ func (s *job) decideAndWrite(t *kv.Txn, u linkedKeys) error {
 			held[k.entry.Rows] = false // only one key can take these rows
 		}
 	}
-	write := s.req.Apply && s.phase != phaseTargets
 	if len(u) == 1 {
-		if resolved, err := s.resolve(t, u[0], write); resolved || err != nil {
+		if resolved, err := s.resolve(t, u[0]); resolved || err != nil {
 			return err
 		}
 	}
-	if u.spreadConflict() || !write {
+	s.protectRestoredValues(u)
+	if u.spreadConflict() {
 		return nil
 	}
 	applies := func(k *netEffect) bool { return k.verdict == admin.SalvageApply }
@@ -116,6 +118,8 @@ func (s *job) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool) err
 	// Without a write of the meta row, the key has kept the TTL under which it expired.
 	expired := k.expired || k.entry.Expired(s.now.UnixMilli()) ||
 		!k.meta && !k.touched && !k.evicted && !k.inOtherRange && k.current.Type == 0
+	equal := (same && (k.complete || available) && !(k.touched && linked)) ||
+		(k.reapplied && k.trimmed && !linked)
 	k.verdict, k.reason = admin.SalvageConflict, ""
 	switch {
 	case err != nil:
@@ -125,9 +129,9 @@ func (s *job) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool) err
 	// Even if it holds what the suffix left.
 	case (s.dependents.has(k.Name) || k.lostWrite()) && !k.touched:
 		k.reason = s.skippedReason()
-	case same && (k.complete || available) && !(k.touched && linked):
-		k.verdict = admin.SalvageSame
-	case k.reapplied && k.trimmed && !linked:
+	case equal && !expired && s.doubtsEqualValue(k) != "":
+		k.reason = s.doubtsEqualValue(k)
+	case equal:
 		k.verdict = admin.SalvageSame
 	case expired && (k.current.Type == 0 || k.touched && !linked):
 		k.verdict = admin.SalvageExpired
@@ -157,6 +161,29 @@ func (s *job) decideVerdict(t *kv.Txn, k *netEffect, available, linked bool) err
 		k.verdict = admin.SalvageApply
 	}
 	return nil
+}
+
+// doubtsEqualValue says why a key that holds what the suffix left may still lack its changes, or
+// returns "". One DECR in each history gives equal values, and so can a counter that began again.
+func (s *job) doubtsEqualValue(k *netEffect) string {
+	switch {
+	case k.isIdempotent(), k.salvaged, k.lastWriter == salvageOfSameLog:
+	case s.unmarked && k.reapplied: // nothing else shows an earlier salvage
+	case k.touched:
+		return reasonEqual
+	case k.dependsOnException():
+		return s.skippedReason()
+	}
+	return ""
+}
+
+// isIdempotent reports whether making the key's changes twice is like making them once.
+func (k *netEffect) isIdempotent() bool {
+	if k.deleted() || k.entry.Type == kv.TypeSet {
+		return true
+	}
+	constant := !looksComputed(k.entry) || string(k.entry.Value) == layout.FlagValue
+	return !isCollection(k.entry.Type) && k.computed == 0 && constant
 }
 
 // misplaced says why the key does not belong to this group, or returns "".
@@ -305,6 +332,8 @@ func (k *netEffect) write(t *kv.Txn) (err error) {
 		return t.PutCollection(key, e.Type, e.Value, e.ExpireAt)
 	case k.complete:
 		e.Rows, err = t.NewID()
+	default:
+		err = t.ReserveRows(len(k.rows))
 	}
 	if err == nil && e.Rows != k.current.Rows {
 		err = t.SetRow(key, e.Rows, []byte{layout.NameOwner}, key)

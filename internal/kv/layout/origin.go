@@ -27,6 +27,10 @@ const (
 	NoteSource = 'm'
 )
 
+// FlagValue is the number that applications also write as a constant. An increment that results in
+// it has a [NoteComputed], except in releases up to 0.7.0.
+const FlagValue = "1"
+
 // Origin is what a record says about the cause of its effects. Its slices alias the payload.
 type Origin struct {
 	Expiry, Eviction, Computed bool // the record has the note of that name

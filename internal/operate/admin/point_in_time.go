@@ -151,4 +151,24 @@ type SalvageResult struct {
 	Same      uint64        `json:"same"`
 	Expired   uint64        `json:"expired"`
 	Items     []SalvageItem `json:"items,omitempty"` // conflicts first, as many as the limit
+
+	// Partial counts the transactions that are applied in part. Transactions lists as many as the
+	// limit, first those with a conflict.
+	Partial      uint64               `json:"partial,omitempty"`
+	Transactions []SalvageTransaction `json:"transactions,omitempty"`
+}
+
+// SalvageTransaction is a transaction, script or command of which a salvage applies only some keys.
+type SalvageTransaction struct {
+	LSN     wal.LSN      `json:"lsn"`
+	Applied []SalvageKey `json:"applied"`
+	Skipped []SalvageKey `json:"skipped"`
+	More    int          `json:"more,omitempty"` // keys that are not listed
+}
+
+// SalvageKey is a key of a [SalvageTransaction].
+type SalvageKey struct {
+	Database int    `json:"database,omitempty"`
+	Key      string `json:"key"`
+	Reason   string `json:"reason,omitempty"` // conflict, excluded or not selected
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/resp"
 )
@@ -297,7 +298,16 @@ func incrBy(c *commands.Call, by int64) error {
 	v += by
 	c.W.Int(v)
 	var digits [20]byte
-	return c.Txn.Set(key, strconv.AppendInt(digits[:0], v, 10), e.ExpireAt)
+	text := strconv.AppendInt(digits[:0], v, 10)
+	noteIncrement(c, text)
+	return c.Txn.Set(key, text, e.ExpireAt)
+}
+
+// noteIncrement marks the record of an increment if salvage would take its result for a constant.
+func noteIncrement(c *commands.Call, result []byte) {
+	if string(result) == layout.FlagValue {
+		c.Txn.MarkComputed()
+	}
 }
 
 func cmdIncrByFloat(c *commands.Call) error {
@@ -322,5 +332,6 @@ func cmdIncrByFloat(c *commands.Call) error {
 	}
 	text := sum.Format()
 	c.W.Bulk(text)
+	noteIncrement(c, text)
 	return c.Txn.Set(key, text, e.ExpireAt)
 }

@@ -81,6 +81,7 @@ func cmdIncrEX(c *commands.Call) error {
 	if err != nil || text == nil {
 		return err
 	}
+	noteIncrement(c, text)
 	if o.expire == "" && !o.persist || o.enx && e.ExpireAt != 0 {
 		return c.Txn.Set(c.Args[1], text, e.ExpireAt)
 	}
