@@ -70,9 +70,10 @@ func (a *app) backupDeleteCmd() *cobra.Command {
 	plan := false
 	cmd := &cobra.Command{
 		Use: "delete --generation N", Short: "Delete the backups and the log of an earlier generation",
-		Long: `The time in which that generation served can then no longer be restored. The newest generation, and
-each that continues this one, is read back first; if one needs it, nothing is deleted. A few small
-objects stay, which keep the former nodes from serving. You can interrupt and repeat the command.
+		Long: `The time in which that generation served can then no longer be restored, and the writes that a
+restore has undone in it can NO LONGER BE SALVAGED. The newest generation, and each that continues
+this one, is read back first; if one needs it, nothing is deleted. A few small objects stay, which
+keep the former nodes from serving. You can interrupt and repeat the command.
 
 ` + archiveHelp,
 		Example: "  replctl backup delete --generation 1 --plan",
@@ -88,6 +89,10 @@ objects stay, which keep the former nodes from serving. You can interrupt and re
 			run, verb := ar.DeleteGeneration, "deleted"
 			if plan {
 				run, verb = ar.PlanDeletion, "would delete"
+			} else {
+				ranges, _ := ar.DependentRanges(cmd.Context()) // run reports the error
+				namesText(a.err, "WARNING: this deletion ends the salvage of %s; "+
+					"undone writes that you have not reapplied are then lost", ranges)
 			}
 			d, err := run(cmd.Context())
 			if errors.Is(err, archive.ErrNeeded) {

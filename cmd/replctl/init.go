@@ -237,9 +237,15 @@ The operator's password is in /etc/repld/%s.
 `, units, filepath.Join(c.Dir, setup.UsersDir), credentials, setup.PasswordFile)
 	printWhatToKeep(a.out, c)
 	printArchiveKey(a.out, c)
+	if c.Archive == "" {
+		fmt.Fprintln(a.out, noArchiveWarning)
+	}
 	printPorts(a.out, c)
 	return err
 }
+
+const noArchiveWarning = `Without --archive there are no backups: if all data nodes are lost, so is the data. replctl restore
+--keys then reaches back only as far as a node's checkpoints and log. To add one, set archive.url.`
 
 // printArchiveKey says what to do with the key of an encrypted archive.
 func printArchiveKey(w io.Writer, c *setup.Cluster) {

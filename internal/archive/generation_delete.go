@@ -64,7 +64,7 @@ func (a *Archive) PlanDeletion(ctx context.Context) (d Deletion, err error) {
 			return d, err
 		}
 	}
-	if d.Ranges, err = a.dependentRanges(ctx, a.generation(newest)); err != nil {
+	if d.Ranges, err = a.DependentRanges(ctx); err != nil {
 		return d, err
 	}
 	return d, a.checkUnused(ctx)

@@ -225,8 +225,13 @@ func (a *Archive) AppendToReplaced(ctx context.Context, from, to wal.Position, f
 	return fmt.Errorf("%w: no generation ends at %s", ErrHistory, from)
 }
 
-// dependentRanges names the undone ranges whose salvage reads this generation.
-func (a *Archive) dependentRanges(ctx context.Context, newest *Archive) (names []string, _ error) {
+// DependentRanges names the undone ranges whose salvage reads this generation.
+func (a *Archive) DependentRanges(ctx context.Context) (names []string, _ error) {
+	number, err := a.newestGeneration(ctx)
+	if err != nil {
+		return nil, err
+	}
+	newest := a.generation(number)
 	current, err := newest.Log(ctx)
 	if err != nil {
 		return nil, err

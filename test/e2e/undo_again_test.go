@@ -40,6 +40,7 @@ func TestSecondRestoreTakesLaterMatch(t *testing.T) {
 	c.find(c.shell(n, "replctl backup delete --generation 1 --plan", 0), oldest)
 	c.shell(n, "replctl salvage apply "+oldest, 0)
 	c.expect("2", "EXISTS", "real", "later")
+	c.find(c.shell(n, "replctl backup delete --generation 1", 0), "^WARNING: .* salvage of .*"+oldest)
 }
 
 // If the archive's copy of the undone writes is damaged, the restore saves the node's.
