@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -28,7 +29,7 @@ func (f *keyFlags) register(cmd *cobra.Command) {
 	p.StringArrayVar(&f.patterns, "keys", nil,
 		"copy the missing keys that match this `pattern` into the running cluster; can be repeated")
 	p.IntSliceVar(&f.databases, "db", nil,
-		"with --keys, only these `databases` (default: all, or those that --before CLEAR has flushed)")
+		"with --keys, only these `databases` (default: all, or those of the flush that --before matches)")
 	p.BoolVar(&f.replace, "replace", false,
 		"with --keys and --force, also OVERWRITE the keys that exist with another value")
 	p.Var(&f.resume, "resume", "with --keys, continue the run that has printed this `start`")
@@ -74,7 +75,8 @@ type keyRestore struct {
 type keyRestoreResult struct {
 	Plan    bool        `json:"plan"`
 	Groups  []*keyGroup `json:"groups"`
-	NoMatch []string    `json:"no_match,omitempty"` // groups that are left out
+	NoMatch []string    `json:"no_match,omitempty"` // groups in which --before matches nothing
+	TooOld  []string    `json:"too_old,omitempty"`  // the error of each group that cannot go back so far
 	Command string      `json:"command,omitempty"`  // carries out a plan, or resumes a run
 	Undo    []string    `json:"undo,omitempty"`     // commands that undo --replace
 }
@@ -102,21 +104,32 @@ func (r *keyRestore) run(ctx context.Context, groups []admin.Group) error {
 	if err := cmp.Or(r.checkMatches(), r.checkConsent()); err != nil {
 		return err
 	}
-	if r.o.Plan {
-		r.result.Command = r.exactCommand().String()
-	} else {
+	if !r.o.Plan {
 		r.announce()
 	}
 	err := r.copyKeys(ctx)
 	if err != nil {
 		err = r.explainInterruption(err)
+	} else if r.o.Plan {
+		r.result.Command = r.exactCommand().String()
+	}
+	if err != nil && !r.o.Plan && r.inAnyGroup(func(g *keyGroup) bool { return g.Restored+g.Replaced > 0 }) {
+		err = &exitCodeError{code: exitError, err: err} // a refusal has changed nothing
 	}
 	code := exitOK
-	if !r.o.Plan && slices.ContainsFunc(r.result.Groups, func(g *keyGroup) bool { return g.Differs+g.Written > 0 }) {
+	if !r.o.Plan && (r.inAnyGroup(needsAttention) || !r.inAnyGroup(hasKeys) || r.result.TooOld != nil) {
 		code = exitDegraded
 	}
 	return cmp.Or(r.emit(r.result, r.write), err, exitSilently(code))
 }
+
+func (r *keyRestore) inAnyGroup(holds func(*keyGroup) bool) bool {
+	return slices.ContainsFunc(r.result.Groups, holds)
+}
+
+func needsAttention(g *keyGroup) bool { return g.Differs+g.Written+g.Target.Outdated > 0 }
+
+func hasKeys(g *keyGroup) bool { return g.KeyCounts != admin.KeyCounts{} }
 
 // begin selects the groups, and takes the start of the run in all of them at once.
 func (r *keyRestore) begin(ctx context.Context, groups []admin.Group) error {
@@ -134,6 +147,9 @@ func (r *keyRestore) begin(ctx context.Context, groups []admin.Group) error {
 	for i, g := range groups {
 		if admin.ReasonOf(errs[i]) == admin.ReasonUnknownPath {
 			errs[i] = fmt.Errorf("%w; --keys needs a data node and an active of release 0.8.0 or later", errs[i])
+		}
+		if errs[i] != nil && r.severalGroups {
+			errs[i] = fmt.Errorf("%w; see replctl status, or restore each other group with --group", errs[i])
 		}
 		if errs[i] != nil {
 			return r.inGroup(g.Name, errs[i])
@@ -158,7 +174,7 @@ func onlyGroups[V any](groups []admin.Group, flag string, named map[string]V) ([
 }
 
 func (r *keyRestore) inGroup(name string, err error) error {
-	if !r.severalGroups {
+	if !r.severalGroups || err == nil {
 		return err
 	}
 	return fmt.Errorf("group %s: %w", name, err)
@@ -173,49 +189,64 @@ func (r *keyRestore) progressOf(g *keyGroup) func(admin.Event) {
 	}
 }
 
-// findTargets leaves out the groups in which --before matches nothing, unless those are all.
-func (r *keyRestore) findTargets(ctx context.Context) (err error) {
-	var found []*keyGroup
-	var unmatched []error
-	for _, g := range r.result.Groups {
-		g.Target, err = admin.FindKeyTarget.Call(ctx, g.client, admin.KeyTargetRequest{
-			Start: g.Start, ToLSN: r.o.ToLSN, ToTime: r.o.ToTime, Before: r.o.Before,
-			After: cmp.Or(r.o.AfterByGroup[g.Group], r.o.After), Since: r.o.Since, Databases: r.databases,
-		}, r.progressOf(g))
-		switch {
-		case err == nil:
-			found = append(found, g)
-		case admin.ReasonOf(err) == admin.ReasonNoMatch && r.o.AfterByGroup == nil:
-			unmatched = append(unmatched, r.inGroup(g.Group, err))
-			r.result.NoMatch = append(r.result.NoMatch, r.inGroup(g.Group, err).Error())
-		default:
-			return r.inGroup(g.Group, err)
+// findTargets leaves out the groups that have no target, unless those are all.
+func (r *keyRestore) findTargets(ctx context.Context) error {
+	all, failures := r.result.Groups, make([]error, len(r.result.Groups))
+	r.result.Groups = nil
+	for i, g := range all {
+		if failures[i] = r.findTarget(ctx, g, r.o.Since); failures[i] == nil {
+			r.result.Groups = append(r.result.Groups, g)
 		}
 	}
-	if r.result.Groups = found; found == nil {
-		return errors.Join(unmatched...)
+	if r.result.Groups == nil {
+		return errors.Join(failures...)
+	}
+	for i, err := range failures {
+		if reason := admin.ReasonOf(err); reason == admin.ReasonNoMatch || reason == admin.ReasonTargetTooOld {
+			// Its log has to reach back only to the mistake in the others.
+			if found := r.bursts(); found != nil {
+				err = cmp.Or(r.findTarget(ctx, all[i], found[0].First), err)
+			}
+		}
+		switch reason := admin.ReasonOf(err); {
+		case reason == admin.ReasonNoMatch && r.o.AfterByGroup == nil:
+			r.result.NoMatch = append(r.result.NoMatch, all[i].Group)
+		case reason == admin.ReasonTargetTooOld:
+			r.result.TooOld = append(r.result.TooOld, err.Error())
+		case err != nil:
+			return err
+		}
 	}
 	return nil
 }
 
-// checkMatches refuses to guess which of several matches is the mistake (R36).
-func (r *keyRestore) checkMatches() error {
-	if r.cmd.Flags().Changed("since") || r.cmd.Flags().Changed("after") {
-		return nil
-	}
+func (r *keyRestore) findTarget(ctx context.Context, g *keyGroup, since time.Time) (err error) {
+	g.Target, err = admin.FindKeyTarget.Call(ctx, g.client, admin.KeyTargetRequest{
+		Start: g.Start, Keys: r.patterns, ToLSN: r.o.ToLSN, ToTime: r.o.ToTime, Before: r.o.Before,
+		After: cmp.Or(r.o.AfterByGroup[g.Group], r.o.After), Since: since, Databases: r.databases,
+	}, r.progressOf(g))
+	return r.inGroup(g.Group, err)
+}
+
+// bursts returns the matches of all groups.
+func (r *keyRestore) bursts() (merged recovery.Bursts) {
 	var all []admin.Burst
 	for _, g := range r.result.Groups {
 		all = append(all, g.Target.Matches...)
 	}
 	slices.SortFunc(all, func(a, b admin.Burst) int { return a.First.Compare(b.First) })
-	var bursts recovery.Bursts
 	for _, b := range all {
-		bursts.Add(b)
+		merged.Add(b)
 	}
-	if !bursts.AreFarApart() {
+	return merged
+}
+
+// checkMatches refuses to guess which of several matches is the mistake (R36).
+func (r *keyRestore) checkMatches() error {
+	if r.cmd.Flags().Changed("since") || r.cmd.Flags().Changed("after") || !r.bursts().AreFarApart() {
 		return nil
 	}
-	return admin.RefusedErrorf("%s", r.describeBursts(bursts))
+	return admin.RefusedErrorf("nothing was changed: %s", r.describeBursts())
 }
 
 func (r *keyRestore) checkConsent() error {
@@ -239,29 +270,33 @@ func (r *keyRestore) announce() {
 
 // copyKeys restores one group after the other, so that a node has one scratch copy at a time.
 func (r *keyRestore) copyKeys(ctx context.Context) (err error) {
-	for _, g := range r.result.Groups {
+	for _, g := range slices.Clone(r.result.Groups) {
 		g.RestoreKeysResult, err = admin.RestoreKeys.Call(ctx, g.client, admin.RestoreKeysRequest{
 			Keys: r.patterns, Databases: g.Target.Databases, LSN: g.Target.LSN, Hash: g.Target.Hash,
 			Start: g.Start, Replace: r.replace, Plan: r.o.Plan,
 		}, r.progressOf(g))
-		if err != nil {
-			return r.inGroup(g.Group, err)
+		switch err = r.inGroup(g.Group, err); {
+		case err == nil:
+			g.Done = true
+		case admin.ReasonOf(err) == admin.ReasonTargetTooOld && len(r.result.Groups) > 1:
+			r.result.TooOld = append(r.result.TooOld, err.Error())
+			r.result.Groups = slices.DeleteFunc(r.result.Groups, func(other *keyGroup) bool { return other == g })
+		default:
+			return err
 		}
-		g.Done = true
 	}
 	return nil
 }
 
 // explainInterruption adds the command that proceeds to the error of a run.
 func (r *keyRestore) explainInterruption(err error) error {
-	r.result.Command = ""
 	left := slices.DeleteFunc(slices.Clone(r.result.Groups), func(g *keyGroup) bool { return g.Done })
 	switch reason := admin.ReasonOf(err); {
-	case r.o.Plan, reason == admin.ReasonTargetTooOld && !r.severalGroups && r.resume == nil:
+	case r.o.Plan, reason == admin.ReasonTargetTooOld:
 		return err
 	case reason == admin.ReasonNotResumable:
-		return fmt.Errorf("%w\nthis run cannot be resumed; a new one also restores the keys that were "+
-			"deleted meanwhile:\n  %s", err, r.exactCommand("resume"))
+		return fmt.Errorf("%w\na new run also restores the keys that were deleted meanwhile, such as "+
+			"drained queues:\n  %s", err, r.exactCommand("resume").with("--plan"))
 	}
 	r.result.Command = r.resumeCommand(left).String()
 	return fmt.Errorf("%w\nto resume, so that no key returns twice, run:\n  %s", err, r.result.Command)

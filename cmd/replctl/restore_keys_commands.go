@@ -73,7 +73,7 @@ func (r *keyRestore) resumeCommand(groups []*keyGroup) commandLine {
 	return r.exactCommand("resume").with("--resume", starts.String())
 }
 
-// undoCommands returns, for each group, the command that restores the values at the start.
+// undoCommands returns, for each group, the command that plans a return to the start.
 func (r *keyRestore) undoCommands() (commands []string) {
 	for _, g := range r.result.Groups {
 		line := r.typed("plan", "timeout", "force", "resume", "db", "before", "since", "after", "to-time", "to-lsn")
@@ -83,7 +83,7 @@ func (r *keyRestore) undoCommands() (commands []string) {
 		if g.Target.Databases != nil {
 			line = line.with("--db", joinNumbers(g.Target.Databases))
 		}
-		commands = append(commands, line.with("--to-lsn", fmt.Sprint(g.Start.LSN), "--force").String())
+		commands = append(commands, line.with("--to-lsn", fmt.Sprint(g.Start.LSN), "--plan").String())
 	}
 	return commands
 }

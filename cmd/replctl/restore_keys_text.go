@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"slices"
+	"math"
 	"strings"
 	"time"
 
@@ -29,16 +29,24 @@ func (r *keyRestore) write(w io.Writer) {
 		}
 		r.writeTarget(w, g)
 		r.writeCounts(w, g)
-		writeKeyTables(w, g.RestoreKeysResult)
+		writePrefixes(w, g.RestoreKeysResult)
+		writeListedKeys(w, g.Listed, g.Replaced+g.Differs+g.Written)
+		writeListedKeys(w, g.Target.Listed, g.Target.Outdated)
+		fmt.Fprintln(w)
+		writeKeyAdvice(w, g)
 	}
-	for _, reason := range r.result.NoMatch {
-		fmt.Fprintf(w, "left out %s\n", escape.Line(reason))
+	namesText(w, "groups without a match, which are left as they are: %s", r.result.NoMatch)
+	for _, reason := range r.result.TooOld {
+		fmt.Fprintf(w, "WARNING: NOT RESTORED: %s\n", reason)
+	}
+	if r.cmd.Flags().Changed("since") && r.bursts().AreFarApart() {
+		fmt.Fprintln(w, "WARNING:", r.describeBursts())
 	}
 	switch {
-	case slices.ContainsFunc(r.result.Groups, func(g *keyGroup) bool { return !g.Done }):
+	case r.inAnyGroup(func(g *keyGroup) bool { return !g.Done }):
 	case r.o.Plan:
 		r.writePlanEnd(w)
-	case slices.ContainsFunc(r.result.Groups, func(g *keyGroup) bool { return g.Differs > 0 }):
+	case r.inAnyGroup(func(g *keyGroup) bool { return g.Differs > 0 }):
 		fmt.Fprintf(w, "to see how those that differ can be overwritten, run:\n  %s\n",
 			r.resumeCommand(r.result.Groups).with("--replace", "--plan"))
 	}
@@ -57,6 +65,9 @@ func (r *keyRestore) writeTarget(w io.Writer, g *keyGroup) {
 	if len(t.Matches) > 0 {
 		fmt.Fprintf(w, "  that is just before the match of %q at %s\n",
 			r.o.Before, t.Matches[0].First.Format(time.RFC3339Nano))
+	}
+	if t.Flush {
+		fmt.Fprintln(w, "  that match is a flush; to find another, use --since or --db")
 	}
 	for _, part := range t.Unsearched {
 		fmt.Fprintf(w, "  WARNING: %s\n", escape.Line(part))
@@ -80,13 +91,29 @@ func (r *keyRestore) writeCounts(w io.Writer, g *keyGroup) {
 	line("left alone: %s with ANOTHER VALUE or TTL, written since the run began", g.Written)
 	line("left out: %s deleted since the run began", g.Deleted)
 	line("left out: %s whose TTL has passed", g.Expired)
-	if g.Done && g.KeyCounts == (admin.KeyCounts{}) {
+	if g.Done && !hasKeys(g) {
 		fmt.Fprintf(w, "  the target has %s, and NONE MATCHES\n", plural.Count(g.TargetKeys, "key"))
 	}
 }
 
-func writeKeyTables(w io.Writer, r admin.RestoreKeysResult) {
-	var sums, keys [][]string
+func writeKeyAdvice(w io.Writer, g *keyGroup) {
+	if n := g.Target.Outdated; n > 0 {
+		fmt.Fprintf(w, "WARNING: the target LACKS THE LAST WRITES of at least %s, which the mistake "+
+			"deleted later\n  restore each outdated key alone, first or with --replace: "+
+			"--keys KEY --before 'DEL KEY' --since %s\n",
+			plural.Count(n, "key"), g.Target.Matches[0].First.Format(time.RFC3339Nano))
+	}
+	if g.Written > 0 {
+		fmt.Fprintln(w, "to overwrite a key that was written since the run began, stop its writers, "+
+			"and restore only that key, with --replace and without --resume")
+	}
+	if g.NearsSizeLimit {
+		fmt.Fprintln(w, "WARNING: the run may stop at 95 % of the size limit; raise limits.size or maxmemory")
+	}
+}
+
+func writePrefixes(w io.Writer, r admin.RestoreKeysResult) {
+	var sums [][]string
 	addSum := func(s admin.UsageSum, first ...string) {
 		sums = append(sums, append(first, fmt.Sprint(s.Keys), bytesize.Format(s.Bytes)))
 	}
@@ -100,7 +127,11 @@ func writeKeyTables(w io.Writer, r admin.RestoreKeysResult) {
 		fmt.Fprintln(w)
 		writeTable(w, []string{"PREFIX", ">DB", "TYPE", ">KEYS", ">SIZE"}, sums)
 	}
-	for _, k := range r.Listed[:min(len(r.Listed), printedKeys)] {
+}
+
+func writeListedKeys(w io.Writer, listed []admin.ListedKey, total uint64) {
+	var keys [][]string
+	for _, k := range listed[:min(len(listed), printedKeys)] {
 		name := usageName(admin.UsageRow{Name: k.Name, Truncated: k.Truncated})
 		keys = append(keys, []string{string(k.Verdict), fmt.Sprint(k.Database), `"` + name + `"`})
 	}
@@ -108,19 +139,20 @@ func writeKeyTables(w io.Writer, r admin.RestoreKeysResult) {
 		fmt.Fprintln(w)
 		writeTable(w, []string{"VERDICT", ">DB", "KEY"}, keys)
 	}
-	if more := r.Replaced + r.Differs + r.Written - uint64(len(keys)); more > 0 {
+	if more := total - uint64(len(keys)); more > 0 {
 		fmt.Fprintf(w, "… and %d more; -o json lists up to %d\n", more, admin.MaxListedKeys)
-	}
-	if sums != nil || keys != nil {
-		fmt.Fprintln(w)
 	}
 }
 
 func (r *keyRestore) writePlanEnd(w io.Writer) {
 	fmt.Fprintln(w, "matching keys that were DELETED ON PURPOSE since the target return too")
-	if slices.ContainsFunc(r.result.Groups, rollbackIsFaster) {
+	if r.inAnyGroup(rollbackIsFaster) {
 		fmt.Fprintln(w, "replctl restore --in-place is much faster for this much data, but undoes all "+
 			"later writes, and applications must stay stopped until their salvage has ended")
+	}
+	if r.inAnyGroup(func(g *keyGroup) bool { return !g.Target.Undo.Archived && g.Bytes > g.Target.Undo.LogBytes }) {
+		fmt.Fprintln(w, "WARNING: the keys may displace the log that a restart or failover needs to resume "+
+			"the run; to prevent that, raise wal.retain")
 	}
 	if r.replace {
 		fmt.Fprintln(w, r.describeUndo())
@@ -134,30 +166,38 @@ func rollbackIsFaster(g *keyGroup) bool {
 	return g.Target.Undo.Archived && work >= rollbackIsFasterFrom
 }
 
-func (r *keyRestore) describeBursts(bursts []admin.Burst) string {
+func (r *keyRestore) describeBursts() string {
 	var text strings.Builder
-	fmt.Fprintf(&text, "nothing was changed: the matches of %q are far apart in time, so the first may "+
+	fmt.Fprintf(&text, "the matches of %q are far apart in time, so the first may "+
 		"not be the mistake\n", r.o.Before)
 	var rows [][]string
-	largest := bursts[0]
-	for _, b := range bursts {
+	var most uint64
+	var since string
+	for _, b := range r.bursts() {
 		rows = append(rows, []string{
 			b.First.Format(time.RFC3339Nano), b.Last.Sub(b.First).Round(time.Second).String(),
-			fmt.Sprint(b.Records), fmt.Sprint(b.Effects),
+			fmt.Sprint(b.Records), fmt.Sprint(b.Effects), fmt.Sprint(b.Flushes),
 		})
-		if b.Effects >= largest.Effects {
-			largest = b
+		if b.Flushes > 0 {
+			b.Effects = math.MaxUint64 // a flush does not name its keys
+		}
+		if b.Effects == most {
+			since = "TIME"
+		} else if b.Effects > most {
+			most = b.Effects
+			since = b.First.Format(time.RFC3339Nano)
 		}
 	}
-	writeTable(&text, []string{"SINCE", ">FOR", ">RECORDS", ">MATCHES"}, rows)
-	fmt.Fprintf(&text, "give the time of the mistake in --since; for the line with the most matches, run:\n  %s",
-		r.typed().with("--since", largest.First.Format(time.RFC3339Nano)))
+	writeTable(&text, []string{"SINCE", ">FOR", ">RECORDS", ">MATCHES", ">FLUSHES"}, rows)
+	fmt.Fprintf(&text, "give the time of the mistake in --since, such as that of the largest:\n  %s",
+		r.typed("plan", "since").with("--since", since, "--plan"))
 	return text.String()
 }
 
 // describeUndo says how and until when the replacement of keys can be undone.
 func (r *keyRestore) describeUndo() string {
-	lines := []string{"an undo of --replace gives ALL matching keys their values from the start of the run"}
+	lines := []string{"to undo --replace, restore from the start of the run; narrow --keys to the " +
+		"replaced keys, or the others go back too"}
 	for i, command := range r.undoCommands() {
 		span, limit := r.result.Groups[i].Target.Undo, ""
 		if !span.Until.IsZero() {

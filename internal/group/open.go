@@ -188,6 +188,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 		FS:          o.FS,
 		DivergedDir: g.Path(store.DivergedDir),
 		Log:         g.Log,
+		History:     g.nodeLog(),
 		Now:         g.clocks.Now,
 		Applied:     g.State.Applied,
 		Peers:       g.Peers,
@@ -195,7 +196,7 @@ func build(o *Options, node NodeDeps) (_ *builder, err error) {
 		Slots:       o.Slots,
 		Logger:      g.logger,
 		Archive:     g.salvageArchive(),
-		HistoryID:   func() string { return g.Members.Get().HistoryID() },
+		HistoryID:   g.historyID,
 		Restored:    o.Archive.Restored,
 		LogLimit:    g.Store.SalvageLimit,
 

@@ -56,6 +56,7 @@ type KeyCopy struct {
 	meta         copypage.Op
 	part         copypage.Writer // the rows for the next record
 	bytes        int64           // of the whole key
+	groupBytes   int64           // the part of that in consumer groups
 	large        bool            // it takes several records
 	mayLackIndex bool            // its state had not converted all collections
 	unstaged     int             // rows that were read, and are not in the log
@@ -85,6 +86,9 @@ func (s KeySource) Read(db int, key []byte, e Entry, stage func(*KeyCopy) error)
 		}
 		c.part.Add(op)
 		c.bytes += int64(op.Size())
+		if op.Place.InGroup {
+			c.groupBytes += int64(op.Size())
+		}
 		c.unstaged++
 		return nil
 	})
@@ -99,6 +103,9 @@ func (c *KeyCopy) IsLarge() bool { return c.large }
 
 // Bytes returns the size of what has been read of the key.
 func (c *KeyCopy) Bytes() int64 { return c.bytes }
+
+// UncountedBytes returns the part of Bytes that a size limit counts only once the key has it.
+func (c *KeyCopy) UncountedBytes() int64 { return c.bytes - c.groupBytes }
 
 // NextRecord returns what the key adds to its next record.
 func (c *KeyCopy) NextRecord() (rows, bytes int) {

@@ -31,8 +31,10 @@ const (
 	memoryPerLargestByte = 2
 )
 
-// RecordMemory estimates the peak memory of a record without a large row.
-func RecordMemory(rows, bytes int) int { return memoryPerRow*rows + memoryPerByte*bytes }
+// RecordMemory estimates the peak memory of a record.
+func RecordMemory(rows, bytes, largestRow int) int {
+	return memoryPerRow*rows + memoryPerByte*bytes + memoryPerLargestByte*largestRow
+}
 
 // LimitMemory has reserve called with the estimated memory of the whole record before it grows. An
 // error of reserve fails the record. nil, with which each record begins, means no limit.
@@ -46,11 +48,10 @@ func (t *Txn) reserveMemory(rows, bytes int) error {
 	if t.reserve == nil || t.unlimited {
 		return nil
 	}
-	n := RecordMemory(t.changedRowCount()+rows, t.payload.Len()+bytes)
 	if rows == 1 {
 		t.largestRow = max(t.largestRow, bytes)
 	}
-	n += memoryPerLargestByte * t.largestRow
+	n := RecordMemory(t.changedRowCount()+rows, t.payload.Len()+bytes, t.largestRow)
 	if err := t.reserve(t.BorrowCache(n)); err != nil {
 		return t.fail(err)
 	}

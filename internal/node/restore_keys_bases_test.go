@@ -3,6 +3,8 @@
 package node
 
 import (
+	"context"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -56,7 +58,7 @@ func testRestoreKeysWithoutArchive(t *testing.T) {
 	expectReason(err, admin.ReasonTargetTooOld)
 
 	nodes.waitSettled("a")
-	b.checkpoint(t)
+	checkpoint := b.checkpoint(t)
 	a.del(t, "k")
 	req := a.keysBefore("DEL k", "k")
 	_, err = admin.RestoreKeys.Run(t.Context(), a.api(), req, nil)
@@ -71,6 +73,63 @@ func testRestoreKeysWithoutArchive(t *testing.T) {
 	b.writeUntilTrimmed(b.logEnd().LSN + 10)
 	_, err = admin.RestoreKeys.Run(t.Context(), b.api(), req, nil)
 	expectReason(err, admin.ReasonNotResumable)
+	_, err = b.findKeys(admin.KeyTargetRequest{Before: "DEL k", Since: early})
+	expectReason(err, admin.ReasonTargetTooOld)
+	b.del(t, "k")
+	_, err = b.findKeys(admin.KeyTargetRequest{Before: "DEL k", After: req.LSN})
+	requireRefusal(t, err, fmt.Sprint("--to-lsn ", checkpoint.Position.LSN))
+	req, err = b.findKeys(admin.KeyTargetRequest{ToLSN: checkpoint.Position.LSN}, "k")
+	requireNoError(t, err)
+	b.expectKeys(req, admin.KeyCounts{Restored: 1})
+}
+
+// R35: a run without an archive can be resumed after it has written more than wal.retain.
+func TestRestoreKeysKeepsLogToResume(t *testing.T) { bubble.Test(t, testRestoreKeysKeepsLogToResume) }
+func testRestoreKeysKeepsLogToResume(t *testing.T) {
+	a := startThreeNodes(t, withSmallLog(256<<10)).nodes["a"]
+	c := a.inlineClient()
+	for part := range 100 {
+		c.repeat(100, fmt.Sprintf("'SET', '%d:' .. i, string.rep('v', 200)", part))
+	}
+	a.checkpoint(t)
+	c.runAll("SET later 1; FLUSHALL")
+	req := a.keysBefore("CLEAR", "*")
+	ctx, cancel := context.WithCancel(t.Context())
+	done := a.startKeyRestore(ctx, req, 5)
+	cancel()
+	if <-done == nil {
+		t.Fatal("the run was not interrupted")
+	}
+	c.runAll("sleep")
+	requireNoError(t, <-a.startKeyRestore(t.Context(), req, 0))
+	c.runAll("DBSIZE = :10001; sleep")
+	if a.logStart().LSN <= req.LSN {
+		t.Error("the log is still kept")
+	}
+}
+
+// R9: after a rollback, a time in the undone period is refused, and salvage does not take a staged
+// stream for an empty one.
+func TestRestoreKeysAndRollback(t *testing.T) { bubble.Test(t, testRestoreKeysAndRollback) }
+func testRestoreKeysAndRollback(t *testing.T) {
+	nodes := startThreeNodes(t, laggedC)
+	a, lagged := nodes.nodes["a"], nodes.nodes["c"]
+	c := a.inlineClient()
+	c.repeat(2000, "'XADD', 'events', i, 'f', i")
+	c.runAll("DEL events; SET moment 1")
+	a.expectKeys(a.keysBefore("DEL events", "events"), admin.KeyCounts{Restored: 1})
+	undone := time.Now()
+	nodes.waitSettled("a")
+	lagged.mustPromote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
+	_, err := lagged.findKeys(admin.KeyTargetRequest{ToTime: undone})
+	requireRefusal(t, err, "a rollback has undone")
+	saved, err := admin.DivergedSuffixes.Run(t.Context(), lagged.api(), admin.None{})
+	requireNoError(t, err)
+	merge := admin.SalvageRequest{Name: saved[0].Name, Keys: "events", Resolve: admin.ResolveMerge, Apply: true}
+	if r := lagged.salvage(t, merge); r.Conflicts != 1 {
+		t.Errorf("%+v", r)
+	}
+	lagged.expectKeys(lagged.keysBefore("DEL events", "events"), admin.KeyCounts{Restored: 1})
 }
 
 // R37: a target inside a frame has only the records before it.

@@ -146,7 +146,6 @@ func TestClientWinsOverStagedKey(t *testing.T) {
 				c.repeat(parts*kv.PartRows, "'RPUSH', 'jobs', i")
 				c.runAll("MSET x 1 y 1; MOVE y 1; DEL jobs; sleep")
 				req := a.keysBefore("DEL jobs", "jobs")
-				req.Databases = []int{0}
 				done := a.startKeyRestore(t.Context(), req, parts) // only its last record is left
 				c.runAll(commands)
 				if err := <-done; admin.ReasonOf(err) != want.reason || (err == nil) != (want.reason == "") {
@@ -177,7 +176,12 @@ func testRestoreKeysOfFlushedDatabase(t *testing.T) {
 	c.runAll("sleep; MSET kept 1 intended 1; SELECT 1")
 	c.repeat(3*kv.PartRows, "'RPUSH', 'jobs', i")
 	c.runAll("FLUSHDB; SELECT 0; DEL intended; SET cached LONG EX 999")
-	req := a.keysBefore("CLEAR", "*")
+	req := a.keysBefore("DEL *", "*")
+	plan := req
+	plan.Plan = true
+	if !a.expectKeys(plan, admin.KeyCounts{Restored: 1}).NearsSizeLimit {
+		t.Error("the plan does not warn of the size limit")
+	}
 	_, err := admin.RestoreKeys.Run(t.Context(), a.api(), req, nil)
 	requireRefusal(t, err, "size limit")
 	c.runAll("sleep; DEL cached = :1")
@@ -189,4 +193,16 @@ func testRestoreKeysOfFlushedDatabase(t *testing.T) {
 	if admin.ReasonOf(err) != admin.ReasonNoMatch {
 		t.Errorf("a flush of another database: %v", err)
 	}
+}
+
+// R37: a queue returns after the data of its jobs, whatever their names.
+func TestRestoreKeysWritesQueuesLast(t *testing.T) { bubble.Test(t, testRestoreKeysWritesQueuesLast) }
+func testRestoreKeysWritesQueuesLast(t *testing.T) {
+	a := startThreeNodes(t, nil).nodes["a"]
+	c := a.inlineClient()
+	c.repeat(5000, "'HSET', 'task:' .. i, 'payload', i")
+	c.runAll("RPUSH pending 999; FLUSHALL")
+	done := a.startKeyRestore(t.Context(), a.keysBefore("CLEAR", "*"), 0)
+	c.runAll("BLPOP pending 0 = pending 999; HGET task:999 payload = 999")
+	requireNoError(t, <-done)
 }

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -25,6 +26,7 @@ func (all *Bursts) Add(b admin.Burst) {
 		last := &list[n-1]
 		last.Records += b.Records
 		last.Effects += b.Effects
+		last.Flushes += b.Flushes
 		if b.Last.After(last.Last) {
 			last.Last = b.Last
 		}
@@ -33,7 +35,7 @@ func (all *Bursts) Add(b admin.Burst) {
 	if len(list) == maxBursts {
 		smallest := 1
 		for i := 2; i < len(list); i++ {
-			if list[i].Effects < list[smallest].Effects {
+			if a, b := list[i], list[smallest]; cmp.Or(cmp.Compare(a.Flushes, b.Flushes), cmp.Compare(a.Effects, b.Effects)) < 0 {
 				smallest = i
 			}
 		}

@@ -3,6 +3,7 @@ package recovery
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"time"
 
 	"repld/internal/archive"
@@ -74,13 +75,14 @@ type Mistake struct {
 // Search places a target among the frames of a log. It uses no clock, file or socket.
 type Search struct {
 	Point
-	Mistake Mistake
-	Bursts  Bursts   // of its matches
-	Unread  []Unread // by [Search.Scan]
+	Mistake  Mistake
+	Bursts   Bursts   // of its matches
+	BurstEnd wal.LSN  // the last match of the first burst
+	Unread   []Unread // by [Search.Scan]
 
 	target  Target
 	filter  predicate.EffectFilter
-	flushed [layout.Databases]bool // by the first burst, if the predicate is CLEAR
+	flushed [layout.Databases]bool // by the first burst, if it begins with a flush
 	time    TimeTarget             // of target.Time
 	older   TimeTarget             // of the frames before target.Since
 }
@@ -165,21 +167,30 @@ func (s *Search) addMatch(r wal.Record, written time.Time) error {
 	m.Effects += n
 	m.LastLSN = r.LSN
 	m.LastTime = written
-	s.Bursts.Add(admin.Burst{First: written, Last: written, Records: 1, Effects: n})
-	if len(s.Bursts) > 1 || !s.filter.NamesFlushes() {
-		return nil
+	return s.addToBursts(r, admin.Burst{First: written, Last: written, Records: 1, Effects: n})
+}
+
+// BeginsWithFlush reports whether the first match is a flush.
+func (s *Search) BeginsWithFlush() bool { return slices.Contains(s.flushed[:], true) }
+
+func (s *Search) addToBursts(r wal.Record, match admin.Burst) error {
+	changes, err := keychange.DecodeWithOrigin(r, match.First)
+	flushes := slices.DeleteFunc(changes.Databases, func(e layout.Effect) bool { return !s.filter.Matches(e) })
+	match.Flushes = uint64(min(len(flushes), 1))
+	if s.Bursts.Add(match); len(s.Bursts) > 1 {
+		return err
 	}
-	changes, err := keychange.DecodeWithOrigin(r, written)
-	for _, e := range changes.Databases {
+	s.BurstEnd = r.LSN
+	if s.Mistake.Matches == 1 || s.BeginsWithFlush() {
 		for db := range s.flushed {
-			isFlushed := e.Op == layout.OpClear && keychange.Name{Database: db}.AffectedBy(e)
+			isFlushed := slices.ContainsFunc(flushes, keychange.Name{Database: db}.AffectedBy)
 			s.flushed[db] = s.flushed[db] || (isFlushed && s.filter.Covers(db))
 		}
 	}
 	return err
 }
 
-// Databases returns those that the mistake has flushed if the predicate is CLEAR, and otherwise
+// Databases returns those that the mistake has flushed if it begins with a flush, and otherwise
 // those of the target. nil stands for all.
 func (s *Search) Databases() (list []int) {
 	for db, flushed := range s.flushed {

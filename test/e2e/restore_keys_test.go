@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,6 +32,7 @@ func TestRestoreKeysPrintsItsNextStep(t *testing.T) {
 	} {
 		c.shell(n, restore+flags, 2)
 	}
+	c.find(c.shell(n, restore+"--before 'DEL user:*' --since 1h --plan", 0), "WARNING: the matches")
 	refusal := c.shell(n, restore+"--before 'DEL user:*' --plan", 5)
 	plan := c.shell(n, c.find(refusal, printedRestore), 0)
 	c.find(plan, `(?s)would restore 3 missing keys.*user: +0 +list +1 .*differs +0 +"user:3".*ON PURPOSE`)
@@ -53,10 +55,30 @@ func TestRestoreKeysPrintsItsNextStep(t *testing.T) {
 	out = c.shell(n, c.find(c.shell(n, resume+" --replace", 5), printedRestore), 0)
 	c.expect("1", "GET", "user:3")
 	c.expect("0", "EXISTS", "user:queue")
-	c.shell(n, c.find(out, `it is possible until .*\n(.*)`), 0)
+	c.shell(n, c.find(c.shell(n, c.find(out, `it is possible until .*\n(.*)`), 0), printedRestore), 0)
 	c.expect("new", "GET", "user:3")
 
 	c.do("FLUSHALL")
-	c.shell(n, c.find(c.shell(n, resume, 5), printedRestore), 0)
+	plan = c.shell(n, c.find(c.shell(n, resume, 5), printedRestore), 0)
+	c.shell(n, c.find(plan, printedRestore), 0)
 	c.expect("4", "DBSIZE")
+	c.shell(n, "replctl restore --keys 'usr:*' --before CLEAR", 3)
+}
+
+// R37: a key that is written during a gradual deletion is listed, with a way to its last value.
+func TestRestoreKeysNamesOutdatedKeys(t *testing.T) {
+	t.Parallel()
+	c := newUndoCluster(t, harness.Spec{Nodes: harness.Hot("a")}, nil)
+	n := c.active()
+	gradual := n.Redis().Pipeline()
+	gradual.MSet(t.Context(), "k1", 1, "k2", 1, "k3", 1)
+	gradual.Del(t.Context(), "k1")
+	gradual.Incr(t.Context(), "k2")
+	gradual.Del(t.Context(), "k2", "k3")
+	_, err := gradual.Exec(t.Context())
+	cluster.Must(t, err)
+	out := c.shell(n, "replctl restore --keys 'k*' --before 'DEL k*'", 3)
+	flags := c.find(out, `(?s)outdated +0 +"k2".*at least 1 key,.*(--keys KEY .*Z)`)
+	c.shell(n, "replctl restore --replace --force "+strings.ReplaceAll(flags, "KEY", "k2"), 0)
+	c.expect("[1 2 1]", "MGET", "k1", "k2", "k3")
 }

@@ -29,7 +29,7 @@ var targetMutants = []Mutant{
 	{Name: "keys-ignore-concurrent-flush", Rule: "R37", Critical: true, File: "internal/group/keyrestore/batch.go",
 		Find:    "case now != r.watched:",
 		Replace: "case false:", Layers: layers(nodeTests.only("TestClientWinsOverStagedKey"))},
-	{Name: "keys-resume-after-flush", Rule: "R37", Critical: true, File: "internal/group/keyrestore/changed_keys.go",
+	{Name: "keys-resume-after-flush", Rule: "R37", Critical: true, File: "internal/group/keyrestore/run.go",
 		Find:    "return errFlushed(db)",
 		Replace: "return nil", Layers: layers(nodeTests.only("TestClientWinsOverStagedKey"))},
 	{Name: "keys-evict-others", Rule: "R37", Critical: true, File: "internal/group/keyrestore/batch.go",

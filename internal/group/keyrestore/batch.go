@@ -9,9 +9,9 @@ import (
 
 	"repld/internal/base/membudget"
 	"repld/internal/kv"
-	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/backend"
+	"repld/wal"
 )
 
 // candidate is a matching key of the target.
@@ -37,7 +37,7 @@ const maxRounds = 10
 func (r *run) copyBatch(ctx context.Context, db int, keys []*candidate) (err error) {
 	pending := slices.Clone(keys)
 	for n := 1; len(pending) > 0 && err == nil; n++ {
-		r.changed.from = keychange.Name{Database: db, Key: string(pending[0].key)}
+		r.begun[db] = true
 		err = (&round{run: r, db: db, keys: pending, isLast: n == maxRounds}).execute(ctx)
 		pending = slices.DeleteFunc(pending, func(k *candidate) bool { return k.done })
 	}
@@ -139,7 +139,7 @@ func (r *round) add(ctx context.Context, k *candidate) error {
 		}
 		r.report(fmt.Sprintf("%d bytes of key %.60q read", c.Bytes(), k.key), 0)
 		if k.verdict == admin.KeyRestored {
-			r.staged = c.Bytes()
+			r.staged = c.UncountedBytes()
 		}
 		rows, size := c.NextRecord()
 		return r.write(ctx, rows, size, func(t *kv.Txn) error { return t.StageRows(c) })
@@ -207,10 +207,11 @@ func (r *round) write(ctx context.Context, rows, size int, fn func(*kv.Txn) erro
 	if err := r.followLog(ctx); err != nil { // so that a large key does not hold the log back
 		return err
 	}
+	r.hold.addWritten(size)
 	account := r.o.Memory.Open(nil)
 	defer account.Close()
 	charge := account.NewCharge(membudget.Records)
-	if err := charge.Await(ctx, nil, membudget.Need{Bytes: size + kv.RecordMemory(rows, size)}); err != nil {
+	if err := charge.Await(ctx, nil, membudget.Need{Bytes: kv.RecordMemory(rows, size, size)}); err != nil {
 		return fmt.Errorf("%w; wait until the clients of %s need less, or raise limits.memory", err, r.o.Node)
 	}
 	return r.o.Seq.RunAsClient(ctx, func(seq backend.Sequence) error {
@@ -225,6 +226,7 @@ func (r *round) evaluate(t *kv.Txn, fn func(*kv.Txn) error) error {
 	case now != r.watched:
 		return errFlushed(r.db)
 	}
+	t.OnAppend(func(lsn wal.LSN) { r.changed.own = lsn })
 	t.LinearizeExpiry()
 	t.SelectDB(r.db)
 	if err := fn(t); err != nil {

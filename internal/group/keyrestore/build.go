@@ -103,7 +103,6 @@ func (b *builder) fromBackups(ctx context.Context) error {
 
 // from builds the state from one base. The blocks of its tables are checked when they are read.
 func (b *builder) from(ctx context.Context, name string, base recovery.Base) error {
-	b.needed.Store(&base.Position.LSN)
 	log := b.o.History.Frames(ctx, b.req.LSN)
 	// A base of a discarded branch is not worth its download.
 	err := log(base.Position, func(*wal.Frame) error { return archive.ErrStop })
@@ -126,6 +125,7 @@ func (b *builder) from(ctx context.Context, name string, base recovery.Base) err
 	}
 	b.state = state
 	b.base = name
+	b.hold.keepAfter(base.Position.LSN)
 	return nil
 }
 

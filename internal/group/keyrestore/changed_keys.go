@@ -3,7 +3,6 @@ package keyrestore
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"repld/internal/archive"
@@ -18,8 +17,9 @@ import (
 type changedKeys struct {
 	history  recovery.NodeLog
 	selected selection
-	at       wal.Position   // the log is read up to here
-	from     keychange.Name // the run is done with the keys before this one
+	at       wal.Position       // the log is read up to here
+	own      wal.LSN            // the last record of this attempt, which never returns to its keys
+	flushed  [kv.Databases]bool // or swapped
 
 	state *recovery.State
 	keys  *kv.Unlogged
@@ -57,19 +57,20 @@ func (c *changedKeys) follow(ctx context.Context, end wal.LSN, report func(strin
 }
 
 func (c *changedKeys) add(t *kv.Txn, r wal.Record, written time.Time) error {
+	if r.LSN == c.own {
+		return nil
+	}
 	changes, err := keychange.DecodeWithOrigin(r, written)
 	if err != nil || changes.Conversion || changes.Origin.Expiry {
 		return err
 	}
 	for _, e := range changes.Databases {
-		for _, db := range c.selected.databases {
-			if (keychange.Name{Database: db}).AffectedBy(e) {
-				return errFlushed(db)
-			}
+		for db := range c.flushed {
+			c.flushed[db] = c.flushed[db] || keychange.Name{Database: db}.AffectedBy(e)
 		}
 	}
 	for _, k := range changes.Keys {
-		if !c.isPending(k.Name) {
+		if !c.selected.has(k.Name) {
 			continue
 		}
 		t.SelectDB(k.Database)
@@ -78,11 +79,6 @@ func (c *changedKeys) add(t *kv.Txn, r wal.Record, written time.Time) error {
 		}
 	}
 	return nil
-}
-
-func (c *changedKeys) isPending(n keychange.Name) bool {
-	isDone := n.Database < c.from.Database || (n.Database == c.from.Database && n.Key < c.from.Key)
-	return !isDone && slices.Contains(c.selected.databases, n.Database) && c.selected.matches([]byte(n.Key))
 }
 
 func (c *changedKeys) has(db int, key []byte) (changed bool, err error) {
@@ -96,5 +92,5 @@ func (c *changedKeys) has(db int, key []byte) (changed bool, err error) {
 
 func errFlushed(db int) error {
 	return notResumable("database %d was flushed or swapped since the run began; "+
-		"if that is routine, choose the others with --db", db)
+		"to go on in other databases, add --db to the command that resumes it", db)
 }

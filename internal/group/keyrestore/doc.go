@@ -7,7 +7,7 @@
 //  1. [Service.Start] returns the applied position, which is the start of the run.
 //  2. [Service.FindTarget] turns a time or an effect into a point at or before the start.
 //  3. [Service.Restore] builds the state at that point in a scratch directory, and goes through its
-//     matching keys in order. [decide] says what happens to each.
+//     matching keys. [decide] says what happens to each.
 //
 // # A client's write wins
 //
@@ -21,8 +21,8 @@
 //	write    under the sequencer lock, write the keys whose watchers are clean
 //
 // A record before the watch is found by the second step, and a later one by the last. A key with a
-// dirty watcher takes the steps again. A flush or swap of a selected database is found in the same
-// two ways, and ends the run.
+// dirty watcher takes the steps again. A flush or swap of a database with matching keys is found in
+// the same two ways, and ends the run.
 //
 // # A key appears whole
 //

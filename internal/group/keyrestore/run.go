@@ -22,6 +22,7 @@ type run struct {
 	past     *kv.Store // the state at the target
 	source   kv.KeySource
 	pace     pacer
+	begun    [kv.Databases]bool // the run has found a matching key there
 
 	result  admin.RestoreKeysResult
 	written *usage.Report
@@ -50,20 +51,24 @@ func (s *Service) Restore(
 		}
 	}
 	defer s.turn.Unlock()
-	defer s.needed.Store(nil)
 	defer s.removeScratch()
 	r := &run{
-		Service: s, req: req, selected: newSelection(req, s.o.Slots), pace: pacer{busy: s.o.Busy},
+		Service: s, req: req, selected: newSelection(req.Keys, req.Databases, s.o.Slots), pace: pacer{busy: s.o.Busy},
 		result: admin.RestoreKeysResult{Node: s.o.Node}, report: progress.Throttled(),
 		written: usage.NewReport(admin.UsageRequest{
 			Separators: admin.DefaultUsageSeparators, Depth: 1, Top: admin.DefaultUsageTop,
 		}),
 	}
 	err := r.buildAndCopy(ctx, progress)
-	sums := r.written.Finish()
-	r.result.Bytes = sums.Total.Bytes
-	r.result.Prefixes = sums.Prefixes
-	r.result.OtherPrefixes = sums.OtherPrefixes
+	if s.o.History.Archived == nil && (err != nil || req.Plan) {
+		s.hold.release(resumeTime)
+	} else {
+		s.hold.release(0)
+	}
+	r.sumUp()
+	if err != nil && !s.o.Active() {
+		err = errNotActive
+	}
 	return r.result, err
 }
 
@@ -71,7 +76,7 @@ func (r *run) buildAndCopy(ctx context.Context, progress recovery.Progress) (err
 	if err := cmp.Or(r.o.FS.RemoveAll(r.scratchDir()), r.o.FS.MkdirAll(r.scratchDir(), 0o700)); err != nil {
 		return err
 	}
-	r.needed.Store(new(r.o.Store.Log.Start().LSN))
+	r.hold.keepAfter(r.o.Store.Log.Start().LSN)
 	if r.changed, err = r.openChangedKeys(r.selected, r.req.Start); err != nil {
 		return err
 	}
@@ -104,18 +109,16 @@ func closeScratch(s *recovery.State) {
 func (r *run) inspectTarget() (err error) {
 	v := r.past.View(r.o.Now())
 	defer func() { err = errors.Join(err, v.Close()) }()
-	var keys [kv.Databases]int64
-	for db := range keys {
+	for _, db := range r.selected.databases {
 		v.SelectDB(db)
-		if keys[db], err = v.Len(); err != nil {
+		keys, err := v.Len()
+		if err != nil {
 			return err
 		}
-		r.result.TargetKeys += keys[db]
+		r.result.TargetKeys += keys
 	}
 	if len(r.selected.prefixes()[0]) == 0 {
-		for _, db := range r.selected.databases {
-			r.toWalk += keys[db]
-		}
+		r.toWalk = r.result.TargetKeys
 	}
 	partial, err := r.o.HasPartialImport(v)
 	if partial {
@@ -142,7 +145,27 @@ func (r *run) copyAll(ctx context.Context) (err error) {
 	return r.followLog(ctx) // a flush after the last batch has removed its keys too
 }
 
+// mayListKeys reports whether applications use a type as a queue or index of other keys.
+func mayListKeys(t kv.Type) bool {
+	return t == kv.TypeList || t == kv.TypeSet || t == kv.TypeZSet || t == kv.TypeStream
+}
+
+// copyDatabase writes queues last, so that a worker finds the data of the job that it takes.
 func (r *run) copyDatabase(ctx context.Context, db int) error {
+	hasQueues := false
+	err := r.copyKeys(ctx, db, func(t kv.Type, matches bool) bool {
+		isQueue := matches && mayListKeys(t)
+		hasQueues = hasQueues || isQueue
+		return !isQueue
+	})
+	if err != nil || !hasQueues {
+		return err
+	}
+	return r.copyKeys(ctx, db, func(t kv.Type, matches bool) bool { return matches && mayListKeys(t) })
+}
+
+// copyKeys makes one pass over a database, and copies the matching keys that belong to it.
+func (r *run) copyKeys(ctx context.Context, db int, inPass func(t kv.Type, matches bool) bool) error {
 	var keys []*candidate
 	size := 0
 	endBatch := func() error {
@@ -150,11 +173,16 @@ func (r *run) copyDatabase(ctx context.Context, db int) error {
 		return r.copyBatch(ctx, db, keys)
 	}
 	add := func(key []byte, e kv.Entry) error {
-		if r.walked++; r.walked%kv.PartRows == 0 {
-			r.step(ctx)
-		}
-		if ctx.Err() != nil || !r.selected.matches(key) {
+		r.pace.yield(ctx)
+		matches := r.selected.matches(key)
+		if ctx.Err() != nil || !inPass(e.Type, matches) {
 			return context.Cause(ctx)
+		}
+		if r.walked++; r.walked%kv.PartRows == 0 {
+			r.report(fmt.Sprintf("%d keys read", r.walked), recovery.Share(r.walked, r.toWalk))
+		}
+		if !matches {
+			return nil
 		}
 		if len(keys) == kv.PartRows || size+len(key)+len(e.Value) > kv.PartBytes {
 			if err := endBatch(); err != nil {
@@ -174,16 +202,17 @@ func (r *run) copyDatabase(ctx context.Context, db int) error {
 	return endBatch()
 }
 
-// step is called between small steps of work.
-func (r *run) step(ctx context.Context) {
-	r.pace.yield(ctx)
-	r.report(fmt.Sprintf("%d keys read", r.walked), recovery.Share(r.walked, r.toWalk))
-}
-
 // followLog brings r.changed up to the applied state.
 func (r *run) followLog(ctx context.Context) error {
 	err := r.changed.follow(ctx, r.o.Store.State.Applied().LSN, r.report)
-	r.needed.Store(new(r.changed.at.LSN))
+	if r.o.History.Archived != nil {
+		r.hold.keepAfter(r.changed.at.LSN)
+	}
+	for db, flushed := range r.changed.flushed {
+		if flushed && r.begun[db] {
+			return errFlushed(db)
+		}
+	}
 	return err
 }
 
@@ -196,10 +225,20 @@ func (r *run) count(db int, k *candidate) {
 			Expires: k.entry.ExpireAt != 0,
 		})
 	}
-	differs := k.verdict == admin.KeyReplaced || k.verdict == admin.KeyDiffers || k.verdict == admin.KeyWritten
-	if differs && len(r.result.Listed) < admin.MaxListedKeys {
-		item := admin.ListedKey{Database: db, Verdict: k.verdict}
-		item.Name, item.Truncated = usage.QuoteName(k.key)
-		r.result.Listed = append(r.result.Listed, item)
+	if k.verdict == admin.KeyReplaced || k.verdict == admin.KeyDiffers || k.verdict == admin.KeyWritten {
+		r.result.Listed = appendListed(r.result.Listed, db, k.key, k.verdict)
+	}
+}
+
+// sumUp completes the result.
+func (r *run) sumUp() {
+	sums := r.written.Finish()
+	r.result.Bytes = sums.Total.Bytes
+	r.result.Prefixes = sums.Prefixes
+	r.result.OtherPrefixes = sums.OtherPrefixes
+	if r.req.Plan {
+		size, _ := r.o.Seq.SizeStatus() // it has no limit during a switchover
+		size.Bytes += sums.Total.Bytes
+		r.result.NearsSizeLimit = sums.Total.Keys > 0 && size.NearlyFull()
 	}
 }

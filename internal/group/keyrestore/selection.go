@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/base/slots"
 	"repld/internal/kv"
+	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/glob"
 )
@@ -27,18 +28,22 @@ func checkDatabases(list []int) error {
 }
 
 // newSelection leaves out what a shard cannot serve: its history may be older than cluster mode.
-func newSelection(req admin.RestoreKeysRequest, owned *slots.Set) selection {
+func newSelection(patterns []string, databases []int, owned *slots.Set) selection {
 	s := selection{slots: owned}
-	for _, pattern := range req.Keys {
+	for _, pattern := range patterns {
 		s.patterns = append(s.patterns, []byte(pattern))
 	}
 	for db := range kv.Databases {
-		isNamed := len(req.Databases) == 0 || slices.Contains(req.Databases, db)
+		isNamed := len(databases) == 0 || slices.Contains(databases, db)
 		if isNamed && (db == 0 || owned == nil) {
 			s.databases = append(s.databases, db)
 		}
 	}
 	return s
+}
+
+func (s selection) has(n keychange.Name) bool {
+	return slices.Contains(s.databases, n.Database) && s.matches([]byte(n.Key))
 }
 
 func (s selection) matches(key []byte) bool {

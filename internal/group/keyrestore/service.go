@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
+	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -59,7 +59,7 @@ type Service struct {
 	turn     chanmutex.Mutex // held by the request that uses the scratch directory
 	stopping context.Context
 	stop     context.CancelFunc
-	needed   atomic.Pointer[wal.LSN] // that request needs the log after this
+	hold     logHold
 }
 
 // New returns a Service, which serves once it is run.
@@ -88,12 +88,6 @@ func (s *Service) removeScratch() {
 	}
 }
 
-// NeededLog returns the log that the running request has yet to read.
-func (s *Service) NeededLog() (store.SalvageNeed, bool) {
-	after := s.needed.Load()
-	return store.SalvageNeed{After: admin.ValueOrZero(after)}, after != nil
-}
-
 // Start implements [admin.StartKeyRestore].
 func (s *Service) Start(ctx context.Context, _ admin.None, _ func(admin.Event)) (wal.Position, error) {
 	start := s.o.Store.State.Applied()
@@ -115,7 +109,7 @@ func notResumable(format string, args ...any) error {
 	}
 }
 
-var errNotActive = errors.New("this node is no longer the active")
+var errNotActive = errors.New("the active has stopped or changed")
 
 // whileActive returns a context that also ends when the node stops or steps down.
 func (s *Service) whileActive(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -130,5 +124,7 @@ func (s *Service) whileActive(ctx context.Context) (context.Context, context.Can
 }
 
 func progressOf(emit func(admin.Event)) recovery.Progress {
-	return func(message string, percent float64) { emit(admin.Event{Message: message, Percent: percent}) }
+	return func(message string, percent float64) {
+		emit(admin.Event{Message: strings.ReplaceAll(message, "\n", "; "), Percent: percent})
+	}
 }

@@ -3,10 +3,12 @@ package keyrestore
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
 	"repld/internal/recovery"
 	"repld/wal"
@@ -21,15 +23,26 @@ func (s *Service) FindTarget(
 	if err := cmp.Or(s.checkTarget(req), checkDatabases(req.Databases), s.checkStart(req.Start)); err != nil {
 		return out, err
 	}
-	search, err := s.search(ctx, req, progressOf(emit))
-	if err != nil {
+	for _, c := range s.o.Store.Ring.List() {
+		if at := c.Position; at.LSN == req.ToLSN && at.LSN != 0 { // it needs no log
+			undo := s.undoSpan(req.Start, c.Created)
+			return admin.KeyTarget{LSN: at.LSN, Hash: at.Hash, Databases: req.Databases, Undo: undo}, nil
+		}
+	}
+	search := &targetSearch{Service: s, req: req}
+	if err := search.run(ctx, progressOf(emit)); err != nil {
 		return out, err
 	}
-	return admin.KeyTarget{
+	out = admin.KeyTarget{
 		LSN: search.LSN, Time: search.Time.UTC(), Hash: search.At.Hash,
 		Databases: search.Databases(), Matches: search.Bursts, Unsearched: search.Unsearched(),
-		Undo: s.undoSpan(req.Start, search.Time),
-	}, nil
+		Undo: s.undoSpan(req.Start, search.Time), Flush: search.BeginsWithFlush(),
+	}
+	if search.beginsLate() {
+		out.Unsearched = append(out.Unsearched, "earlier matches are not known: "+search.errLogBegins().Error())
+	}
+	err := s.findOutdated(ctx, req, search.Search, &out)
+	return out, err
 }
 
 func (s *Service) checkTarget(req admin.KeyTargetRequest) error {
@@ -44,50 +57,110 @@ func (s *Service) checkTarget(req admin.KeyTargetRequest) error {
 	return nil
 }
 
-// search returns a search that has found the target.
-func (s *Service) search(
-	ctx context.Context, req admin.KeyTargetRequest, progress recovery.Progress,
-) (*recovery.Search, error) {
-	// The time of the target is that of its frame, so the search includes it.
-	after := max(cmp.Or(req.ToLSN, req.After), 1) - 1
-	from, logs, err := s.o.History.Seek(ctx, after, cmp.Or(req.ToTime, req.Since), req.Start.LSN)
+// targetSearch is a search for the target of a request.
+type targetSearch struct {
+	*Service
+	*recovery.Search
+	req admin.KeyTargetRequest
+
+	from       wal.Position
+	fromTime   time.Time // of the frame after from
+	rolledBack bool      // the frame after the point follows a rollback
+}
+
+func (s *targetSearch) run(ctx context.Context, progress recovery.Progress) error {
+	req := s.req
+	logs, err := s.seek(ctx, progress)
 	if err != nil {
-		return nil, fmt.Errorf("%w; the node's own log is enough for a recent --since or --to-time", err)
+		return err
 	}
-	search, err := recovery.NewSearch(recovery.Target{
+	s.Search, err = recovery.NewSearch(recovery.Target{
 		LSN: req.ToLSN, Time: req.ToTime, Before: req.Before, After: req.After, Since: req.Since,
 		Databases: req.Databases,
-	}, recovery.PointAt(from, time.Time{}))
+	}, recovery.PointAt(s.from, time.Time{}))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	pace := pacer{busy: s.o.Busy}
-	firstCounts := req.After != 0 || !req.Since.IsZero()
-	err = search.Scan(from, req.Start.LSN, progress, func(f *wal.Frame) bool {
+	err = s.Scan(s.from, req.Start.LSN, progress, func(f *wal.Frame) bool {
 		pace.yield(ctx)
-		found := search.Bursts
-		return !firstCounts || found == nil || f.Time.Sub(found[0].Last) <= recovery.BurstPause
+		s.fromTime = cmp.Or(s.fromTime, f.Time)
+		if f.First == s.LSN+1 {
+			s.rolledBack = followsRollback(s.At, f)
+		}
+		return req.After == 0 || s.Bursts == nil || f.Time.Sub(s.Bursts[0].Last) <= recovery.BurstPause
 	}, logs...)
-	if err := cmp.Or(context.Cause(ctx), err); err != nil {
-		return nil, err
+	if admin.ReasonOf(err) == admin.ReasonNoMatch && s.beginsLate() {
+		return s.errTooOld(fmt.Errorf("nothing matches, but %w", s.errLogBegins()))
 	}
-	return search, s.checkFound(req, search, from)
+	return cmp.Or(context.Cause(ctx), err, s.checkFound())
+}
+
+// seek sets s.from, and returns the logs that continue it.
+func (s *targetSearch) seek(ctx context.Context, progress recovery.Progress) (logs []archive.Frames, err error) {
+	req, history := s.req, s.o.History
+	if list := history.Archived; list != nil {
+		history.Archived = func(ctx context.Context) (archive.Log, error) {
+			if local, err := history.Local.TimeOf(history.Local.Start().LSN + 1); err == nil {
+				progress("reading the archive; the node's own log is enough for a --since or --to-time after "+
+					local.UTC().Format(time.RFC3339Nano), 0)
+			}
+			return list(ctx)
+		}
+	}
+	// The time of the target is that of its frame, so the search includes it.
+	after := max(cmp.Or(req.ToLSN, req.After), 1) - 1
+	s.from, logs, err = history.Seek(ctx, after, cmp.Or(req.ToTime, req.Since), req.Start.LSN)
+	if err == nil && req.After != 0 && req.After < s.from.LSN && req.Since.IsZero() {
+		err = s.errTooOld(s.errLogBegins()) // a later match is not the one of the plan
+	}
+	return logs, err
+}
+
+// followsRollback reports whether f begins the epoch of a restore or a promotion to a point.
+func followsRollback(previous wal.Position, f *wal.Frame) bool {
+	if previous.Epoch == 0 || f.Epoch == previous.Epoch {
+		return false
+	}
+	var start wal.EpochStart
+	err := f.Each(func(r wal.Record) error {
+		if r.Kind != wal.KindEpochStart {
+			return nil
+		}
+		return json.Unmarshal(r.Payload, &start)
+	})
+	return err != nil || start.CutAt != 0 || f.Epoch >= previous.Epoch+rules.EpochGap
+}
+
+// beginsLate reports whether the log lacks records that --since includes.
+func (s *targetSearch) beginsLate() bool {
+	return !s.req.Since.IsZero() && s.from.LSN > s.req.After && !s.fromTime.Before(s.req.Since)
+}
+
+func (s *targetSearch) errLogBegins() error {
+	if s.fromTime.IsZero() {
+		return fmt.Errorf("the log begins at LSN %d", s.from.LSN+1)
+	}
+	return fmt.Errorf("the log begins at LSN %d, written at %s", s.from.LSN+1, s.fromTime.UTC().Format(time.RFC3339))
 }
 
 // checkFound refuses a search that has not seen the records on both sides of the target.
-func (s *Service) checkFound(req admin.KeyTargetRequest, search *recovery.Search, from wal.Position) error {
-	if err := search.Check(s.o.Now()); err != nil {
+func (s *targetSearch) checkFound() error {
+	if err := s.Check(s.o.Now()); err != nil {
 		return admin.RefusedErrorf("%v; %s", err, recovery.RemedyWrongTimes)
 	}
-	for _, u := range search.Unread {
-		if u.First == search.LSN+1 {
+	for _, u := range s.Unread {
+		if u.First == s.LSN+1 {
 			return admin.RefusedErrorf("the target may be among records that cannot be read (%s); "+
-				"to use the state before them, give --to-lsn %d", u, search.LSN)
+				"to use the state before them, give --to-lsn %d", u, s.LSN)
 		}
 	}
-	isOlder := req.Before == "" && search.LSN == from.LSN && req.ToLSN != from.LSN
-	if isOlder || search.LSN == 0 {
-		return s.errTooOld(fmt.Errorf("the log begins at LSN %d", from.LSN+1))
+	switch {
+	case s.LSN == 0, s.req.Before == "" && s.LSN == s.from.LSN && s.req.ToLSN != s.LSN:
+		return s.errTooOld(s.errLogBegins())
+	case s.rolledBack && s.Reached && !s.req.ToTime.IsZero():
+		return admin.RefusedErrorf("a rollback has undone the period of that time; replctl salvage list "+
+			"shows its writes; to use the state before it, give --to-lsn %d", s.LSN)
 	}
 	return nil
 }
@@ -96,51 +169,15 @@ func (s *Service) checkFound(req admin.KeyTargetRequest, search *recovery.Search
 func (s *Service) errTooOld(cause error) error {
 	remedy := "replctl backup check shows which points the archive has"
 	if s.o.History.Archived == nil {
-		remedy = "without an archive, the target must follow a checkpoint that replctl checkpoints " +
-			"shows as usable; if another node has an older one, switch over to it"
+		remedy = "without an archive, it needs an earlier checkpoint and the log since; " +
+			"if another node has those, switch over to it"
+		for _, c := range s.o.Store.Ring.List() {
+			remedy += fmt.Sprintf("\n  --to-lsn %d uses the checkpoint of %s alone",
+				c.Position.LSN, c.Created.UTC().Format(time.RFC3339))
+		}
 	}
 	return &admin.Error{
 		Code: admin.CodeRefused, Reason: admin.ReasonTargetTooOld,
 		Message: fmt.Sprintf("node %s cannot go back to the target: %v; %s", s.o.Node, cause, remedy),
 	}
-}
-
-// undoSpan says how long the state at start can be built. earlier is a time before it.
-func (s *Service) undoSpan(start wal.Position, earlier time.Time) (span admin.UndoSpan) {
-	log := s.o.Store.Log
-	if span.Archived = s.o.History.Archived != nil; span.Archived {
-		if log.End() == start {
-			earlier = s.o.Now()
-		} else if next, err := log.TimeOf(start.LSN + 1); err == nil {
-			earlier = next
-		}
-		if s.o.ArchiveRetain > 0 {
-			span.Until = earlier.Add(s.o.ArchiveRetain).UTC()
-		}
-		return span
-	}
-	var base wal.LSN
-	for _, c := range s.o.Store.Ring.List() {
-		if base == 0 && c.Position.LSN <= start.LSN {
-			base = c.Position.LSN
-			span.Until = s.endOfCheckpoint(c.Created)
-		}
-	}
-	span.LogBytes = s.o.LogRetain
-	for _, segment := range log.Segments() {
-		if segment.Last > base {
-			span.LogBytes = max(0, span.LogBytes-segment.Bytes)
-		}
-	}
-	return span
-}
-
-// endOfCheckpoint returns when scheduled checkpoints displace one at the earliest, or zero if never.
-func (s *Service) endOfCheckpoint(created time.Time) time.Time {
-	c := s.o.Checkpoints
-	if c.Every == 0 {
-		return time.Time{}
-	}
-	life := time.Duration(c.Count-1) * c.Every
-	return created.Add(min(life, cmp.Or(c.Age, life))).UTC()
 }

@@ -18,35 +18,6 @@ import (
 	"repld/wal"
 )
 
-// walkHistory calls fn for each frame of the history after from, until it has passed the LSN to. It
-// reads the archive only for what the log no longer has, and returns [wal.ErrTrimmed] if that lacks
-// it too.
-func (sv *Service) walkHistory(
-	ctx context.Context, from wal.Position, to wal.LSN, fn func(*wal.Frame) error,
-) error {
-	step := func(f *wal.Frame) error {
-		from = f.End()
-		if err := fn(f); err != nil || from.LSN < to {
-			return err
-		}
-		return archive.ErrStop
-	}
-	local := recovery.FromLog(ctx, sv.o.Log, to)
-	err := local(from, step)
-	if !errors.Is(err, wal.ErrTrimmed) || sv.o.Archive == nil {
-		return err
-	}
-	return recovery.Join(recovery.FromArchive(ctx, sv.archivedLog), local)(from, step)
-}
-
-func (sv *Service) archivedLog(ctx context.Context) (archive.Log, error) {
-	ar, err := sv.o.Archive.Open(ctx)
-	if err != nil {
-		return archive.Log{}, err
-	}
-	return ar.LogOf(ctx, sv.o.HistoryID(), sv.o.Log.Start())
-}
-
 // undone lists the ranges that restores have left in the archive.
 func (sv *Service) undone(ctx context.Context) ([]archive.Undone, error) {
 	if sv.o.Archive == nil {

@@ -69,7 +69,7 @@ func (s *job) compareHistory(ctx context.Context) error {
 	next, stop := iter.Pull(s.suffixWrites(ctx, &suffixErr))
 	defer stop()
 	var start wal.EpochStart
-	return s.walkHistory(ctx, fork, end.LSN, func(f *wal.Frame) error {
+	return s.o.History.Frames(ctx, end.LSN)(fork, func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
 			if r.Kind == wal.KindEpochStart && r.LSN == fork.LSN+1 {
 				return json.Unmarshal(r.Payload, &start)

@@ -236,6 +236,8 @@ func (k *netEffect) obstacle(how admin.Resolution, collides bool) string {
 		return reasonOtherType
 	case !k.complete && k.entry.Rows != k.current.Rows && typ != kv.TypeStream:
 		return reasonPartial
+	case !k.complete && k.assigned && !k.shortened: // a stream that restore --keys has staged
+		return reasonPartial
 	case k.basis == basisMixed:
 		return reasonMixed
 	case k.basis == basisOlder && !k.hasElementChanges():

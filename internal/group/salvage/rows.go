@@ -25,6 +25,7 @@ type netEffect struct {
 	entry    kv.Entry             // zero: deleted
 	rows     map[string]rowEffect // of entry.Rows up to lsn, under whichever key they were written
 	complete bool                 // the value needs no row from before the suffix
+	assigned bool                 // the key has got its rows in the suffix
 	// shortened is set if the suffix removes a range from entry.Rows, whose rows it does not name.
 	shortened bool
 
@@ -210,6 +211,7 @@ func (c *effectCollector) addRecord(lsn wal.LSN, changes keychange.Record) {
 		}
 		k.lsn, k.expired = lsn, change.Expired
 		k.basis = k.nextBasis
+		k.assigned = k.assigned || change.Assigned
 		k.expiredByMistake = change.Deleted && k.exceptedExpiry != 0 && change.OldExpireAt == k.exceptedExpiry
 		if change.Meta || !k.meta {
 			k.meta, k.entry = change.Meta, change.Entry

@@ -27,7 +27,7 @@ func (s *job) newHistoryCursor() historyCursor {
 
 // readTo calls fn for each further write up to lsn.
 func (c *historyCursor) readTo(ctx context.Context, lsn wal.LSN, fn func(partRecord) error) error {
-	return c.service.walkHistory(ctx, c.at, lsn, func(f *wal.Frame) error {
+	return c.service.o.History.Frames(ctx, lsn)(c.at, func(f *wal.Frame) error {
 		c.at = f.End()
 		return f.Each(func(r wal.Record) error {
 			switch {

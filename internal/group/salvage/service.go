@@ -12,6 +12,7 @@ import (
 	"repld/internal/base/slots"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
+	"repld/internal/recovery"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -23,6 +24,7 @@ type Options struct {
 	FS          vfs.FS
 	DivergedDir string // directory of quarantined log ranges
 	Log         *wal.Log
+	History     recovery.NodeLog
 	Applied     func() wal.Position
 	Now         func() time.Time // the agreed time
 	Peers       *peers.Client

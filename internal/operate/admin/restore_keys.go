@@ -19,7 +19,8 @@ const (
 // KeyTargetRequest asks for the point from which keys are restored. One of ToLSN, ToTime and Before
 // is set; they are as in [RestoreTarget].
 type KeyTargetRequest struct {
-	Start     wal.Position `json:"start"` // from [StartKeyRestore]; the search ends there
+	Start     wal.Position `json:"start"`          // from [StartKeyRestore]; the search ends there
+	Keys      []string     `json:"keys,omitempty"` // as in [RestoreKeysRequest]
 	ToLSN     wal.LSN      `json:"to_lsn,omitempty"`
 	ToTime    time.Time    `json:"to_time,omitzero"`
 	Before    string       `json:"before,omitempty"`
@@ -34,12 +35,17 @@ type KeyTarget struct {
 	Time time.Time `json:"time,omitzero"`
 	// Hash is the chain hash of the last frame that ends at or before LSN.
 	Hash wal.Hash `json:"hash"`
-	// Databases are those of the request, or those that the matches of CLEAR have flushed.
+	// Flush is set if the first match is a flush. Databases are then those that its burst has
+	// flushed, and otherwise those of the request.
+	Flush     bool  `json:"flush,omitempty"`
 	Databases []int `json:"databases,omitempty"`
 	// Matches has the first burst of matches, and the largest of the later ones that were read.
 	Matches    []Burst  `json:"matches,omitempty"`
 	Unsearched []string `json:"unsearched,omitempty"` // describes each range that could not be read
 	Undo       UndoSpan `json:"undo"`
+	// Outdated counts the keys with [KeyOutdated], and Listed has the first of them.
+	Outdated uint64      `json:"outdated,omitempty"`
+	Listed   []ListedKey `json:"listed,omitempty"`
 }
 
 // Burst is a series of matching records without a long pause.
@@ -48,6 +54,7 @@ type Burst struct {
 	Last    time.Time `json:"last"`
 	Records uint64    `json:"records"`
 	Effects uint64    `json:"effects"`
+	Flushes uint64    `json:"flushes,omitempty"` // records that are one, whatever their effects
 }
 
 // UndoSpan says how long the state at the start of a run can be built.
@@ -84,6 +91,9 @@ const (
 	KeyDiffers  KeyVerdict = "differs"  // it has another value or TTL
 	KeyWritten  KeyVerdict = "written"  // like KeyDiffers, but it was written since the start
 	KeyDeleted  KeyVerdict = "deleted"  // it was deleted since the start
+
+	// KeyOutdated comes in addition: the key was written between the target and its own deletion.
+	KeyOutdated KeyVerdict = "outdated"
 )
 
 // KeyCounts counts keys by their verdict.
@@ -117,7 +127,7 @@ func (c *KeyCounts) Add(v KeyVerdict) {
 	}
 }
 
-// ListedKey is a key that exists with another value than at the target.
+// ListedKey is a key that needs the operator's attention.
 type ListedKey struct {
 	Database  int        `json:"database"`
 	Name      string     `json:"name"` // as in [UsageRow]
@@ -129,12 +139,13 @@ type ListedKey struct {
 type RestoreKeysResult struct {
 	Node       string `json:"node"`
 	Base       string `json:"base"`        // the checkpoint or backup with which the state began
-	TargetKeys int64  `json:"target_keys"` // all keys at the target, matching or not
+	TargetKeys int64  `json:"target_keys"` // in the selected databases, matching or not
 	KeyCounts
 	Listed []ListedKey `json:"listed,omitempty"`
 
 	// These describe the keys that are written.
-	Bytes         int64      `json:"bytes"`
-	Prefixes      []UsageRow `json:"prefixes,omitempty"`
-	OtherPrefixes UsageSum   `json:"other_prefixes"`
+	NearsSizeLimit bool       `json:"nears_size_limit,omitempty"` // in a plan: they may not fit
+	Bytes          int64      `json:"bytes"`
+	Prefixes       []UsageRow `json:"prefixes,omitempty"`
+	OtherPrefixes  UsageSum   `json:"other_prefixes"`
 }
