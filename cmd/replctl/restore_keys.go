@@ -76,7 +76,7 @@ type keyRestoreResult struct {
 	Plan    bool        `json:"plan"`
 	Groups  []*keyGroup `json:"groups"`
 	NoMatch []string    `json:"no_match,omitempty"` // groups in which --before matches nothing
-	TooOld  []string    `json:"too_old,omitempty"`  // the error of each group that cannot go back so far
+	TooOld  []string    `json:"too_old,omitempty"`  // why each such group cannot go back so far
 	Command string      `json:"command,omitempty"`  // carries out a plan, or resumes a run
 	Undo    []string    `json:"undo,omitempty"`     // commands that undo --replace
 }

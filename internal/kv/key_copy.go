@@ -19,9 +19,12 @@ var ErrStagingLost = errors.New("the staged rows of the key are lost")
 
 // KeySource reads single keys of a snapshot, for another state of the same or a later version.
 type KeySource struct {
-	source      *copySource
+	source      any // see copySourceOf
 	unconverted bool
 }
+
+// copySourceOf keeps Pebble's types out of the exported one, like [engineOf].
+func copySourceOf(s KeySource) *copySource { return s.source.(*copySource) }
 
 // KeySource returns a source that is valid until the snapshot is closed.
 func (sn *Snapshot) KeySource() (KeySource, error) {
@@ -36,9 +39,10 @@ func (sn *Snapshot) KeySource() (KeySource, error) {
 // WalkKeys calls fn for the keys of a database that begin with prefix, in order, including expired
 // ones. The arguments are valid only during the call.
 func (s KeySource) WalkKeys(db int, prefix []byte, fn func(key []byte, e Entry) error) error {
-	first := layout.AppendKeyRow(nil, s.source.mapping[db], prefix)
+	source := copySourceOf(s)
+	first := layout.AppendKeyRow(nil, source.mapping[db], prefix)
 	rows := rowRange{from: first, to: PrefixEnd(first)}
-	return s.source.rows.walkRange(rows, func(row, value []byte) error {
+	return source.rows.walkRange(rows, func(row, value []byte) error {
 		e, err := layout.DecodeMeta(value)
 		if err != nil {
 			return err
@@ -77,8 +81,9 @@ func (s KeySource) Read(db int, key []byte, e Entry, stage func(*KeyCopy) error)
 		c.large = true
 		return stage(c)
 	}
-	from := KeyCursor{Row: layout.AppendKeyRow(nil, s.source.mapping[db], key), ID: e.Rows}
-	err := s.source.walkKeyRows(from, e.Type, func(op copypage.Op) error {
+	source := copySourceOf(s)
+	from := KeyCursor{Row: layout.AppendKeyRow(nil, source.mapping[db], key), ID: e.Rows}
+	err := source.walkKeyRows(from, e.Type, func(op copypage.Op) error {
 		if n := c.part.Count(); n == PartRows || (n > 0 && len(c.part.Bytes())+op.Size() > PartBytes) {
 			if err := endPart(); err != nil {
 				return err

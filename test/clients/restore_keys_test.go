@@ -22,7 +22,7 @@ import (
 func TestRestoreKeysBesideApplications(t *testing.T) {
 	bullMQ := npm(t, "bullmq.cjs", "both")
 	if bullMQ == nil {
-		t.Skip("BullMQ is not installed")
+		return // npm has reported it
 	}
 	t.Run("one group", func(t *testing.T) {
 		c := cluster.Initialized(t, harness.Spec{Init: harness.Init{

@@ -48,7 +48,8 @@ func (s selection) has(n keychange.Name) bool {
 
 func (s selection) matches(key []byte) bool {
 	isMatch := func(pattern []byte) bool {
-		return string(pattern) == "*" || glob.Match(pattern, key, false) // as in KEYS, * has the empty key
+		// As in KEYS, * also matches the empty key.
+		return string(pattern) == "*" || glob.Match(pattern, key, false)
 	}
 	return slices.ContainsFunc(s.patterns, isMatch) && (s.slots == nil || s.slots.Contains(slots.Of(key)))
 }

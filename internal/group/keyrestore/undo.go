@@ -38,7 +38,7 @@ func (s *Service) undoSpan(start wal.Position, earlier time.Time) (span admin.Un
 	return span
 }
 
-// endOfCheckpoint returns when scheduled checkpoints displace one at the earliest, or zero if never.
+// endOfCheckpoint returns when scheduled checkpoints may first displace one, or zero if never.
 func (s *Service) endOfCheckpoint(created time.Time) time.Time {
 	c := s.o.Checkpoints
 	if c.Every == 0 {
