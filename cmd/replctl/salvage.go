@@ -201,6 +201,9 @@ func joinSalvageKeys(keys []admin.SalvageKey) string {
 	var texts []string
 	for _, k := range keys {
 		text := fmt.Sprintf("%s%q", databasePrefix(k.Database), k.Key)
+		if k.Op != "" {
+			text = strings.TrimSuffix(fmt.Sprintf("the %s %q", k.Op, k.Key), ` ""`)
+		}
 		if k.Reason != "" {
 			text += " (" + k.Reason + ")"
 		}

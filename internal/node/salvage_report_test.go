@@ -91,8 +91,32 @@ func TestSalvageNamesPartialTransactions(t *testing.T) {
 				got = append(got, fmt.Sprint(x.Applied, x.Skipped))
 			}
 			want := []string{
-				"[{0 credit }] [{0 debit conflict}]", "[{0 good }] [{0 bad excluded} {0 x not selected}]",
+				"[{0 credit  }] [{0 debit conflict }]", "[{0 good  }] [{0 bad excluded } {0 x not selected }]",
 			}
+			if !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		},
+	}.run)
+}
+
+func TestSalvageNamesEachKindOfSkippedPart(t *testing.T) {
+	bubble.Test(t, salvageCase{
+		before: "SET x 1; MOVE x 4; MSET from 9 restored 1; XADD s 1 f v; XGROUP CREATE s g 0; XREADGROUP GROUP g w STREAMS s >",
+		suffix: "MULTI; DECR from; INCR to; EXEC; PEXPIRE from 2000; MULTI; XACK s g 1; INCR done; EXEC;" +
+			"XADD s 2 f v; MULTI; SWAPDB 4 5; SET swapped 1; EXEC; DEL restored",
+		since: "INCR from; INCR restored; sleep", conflicts: "restored s",
+		then: func(c *cluster, req admin.SalvageRequest) {
+			n := c.nodes["c"]
+			req.Keys, req.Resolve = "*", admin.ResolveReplace
+			n.salvage(n.t, req)
+			n.inlineClient().runAll("GET restored = 2")
+			req.Resolve = admin.ResolveMerge
+			var got []string
+			for _, x := range n.salvage(n.t, req).Transactions {
+				got = append(got, fmt.Sprint(x.Skipped))
+			}
+			want := []string{"[{0 from expired }]", "[{0 s not repeated }]", "[{4  not repeated swap}]"}
 			if !slices.Equal(got, want) {
 				t.Errorf("got %q, want %q", got, want)
 			}

@@ -18,6 +18,7 @@ type libraryChange struct {
 	keychange.Library
 	lsn     wal.LSN
 	touched bool // modified in the new history
+	applied bool // by this salvage or before
 }
 
 // salvageLibraries loads the function libraries of the suffix again, unless only some keys are
@@ -61,6 +62,7 @@ func (s *job) salvageLibrary(ctx context.Context, seen *conflictScanner, l *libr
 	}); err != nil {
 		return err
 	}
+	l.applied = item.Verdict != admin.SalvageConflict
 	s.addResultItem(item)
 	return nil
 }

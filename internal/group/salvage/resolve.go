@@ -23,7 +23,7 @@ const (
 	reasonOlder       = "its changes are logged with its older contents; see replctl diverged export --keys"
 	reasonMixed       = "its changes are mixed with skipped ones; see replctl diverged export --keys"
 	reasonMaybeAdded  = "an earlier salvage may have added it; see replctl diverged export --keys"
-	reasonUnnamed     = "its change may be the mistake: add --except, or run salvage without --resolve"
+	reasonUnnamed     = "its change may be the mistake: name that in --except"
 	reasonOtherType   = "it now holds another type"
 )
 
@@ -124,6 +124,9 @@ func (s *job) resolve(t *kv.Txn, k *netEffect) (bool, error) {
 	if losesMovedValue(how, s.hasUnwrittenTarget(k.Name), k.current) {
 		obstacle = reasonKept
 	}
+	if s.except == nil && k.deleted() && k.current.Type != 0 {
+		obstacle = cmp.Or(obstacle, reasonUnnamed)
+	}
 	resolvable := []string{reasonTouched, reasonStream, reasonKept, reasonRows, s.skippedReason()}
 	if !how.Combines() || k.accumulates() { // a merge of equal elements would add nothing
 		resolvable = append(resolvable, reasonEqual)
@@ -165,6 +168,9 @@ func (s *job) resolve(t *kv.Txn, k *netEffect) (bool, error) {
 // describeResolution says how a key is resolved, and what a merge cannot know of its elements.
 func (k *netEffect) describeResolution(how admin.Resolution) string {
 	text := "resolved by " + string(how)
+	if k.entry.Type == kv.TypeStream {
+		return text + "; removals and changes of consumer groups are not repeated"
+	}
 	if how != admin.ResolveMerge || k.accumulates() {
 		return text
 	}

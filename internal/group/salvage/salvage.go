@@ -62,6 +62,8 @@ type job struct {
 	sources, targets nameSet // of the records that may move a value or an element
 
 	conflicts  nameSet // reported as such, and not written by an earlier run
+	outlived   nameSet // expired in the suffix, and left alone because a client has written them
+	streams    nameSet // merged, which repeats only their new entries
 	dependents nameSet // keys that build on a skipped change
 	kept       nameSet // sources whose value has gone to a key that is not written
 	// unwritten is indexed by hashName: what the key receives up to this LSN is not written.
@@ -79,7 +81,8 @@ func (sv *Service) Salvage(ctx context.Context, req admin.SalvageRequest, emit f
 	}
 	req.Node, req.Keys = cmp.Or(req.Node, sv.o.Node), cmp.Or(req.Keys, "*")
 	req.Limit = min(max(cmp.Or(req.Limit, 100), 0), 1000)
-	s := &job{Service: sv, req: req, emit: emit, now: sv.o.Now(), conflicts: nameSet{}}
+	s := &job{Service: sv, req: req, emit: emit, now: sv.o.Now()}
+	s.conflicts, s.outlived, s.streams = nameSet{}, nameSet{}, nameSet{}
 	s.result = admin.SalvageResult{Name: req.Name, Applied: req.Apply}
 	var err error
 	if s.except, err = predicate.ParseList(req.Exceptions()); err != nil {
@@ -221,9 +224,7 @@ func (s *job) reportKeys(keys netEffects) {
 		if k.deleted() {
 			item.Op = "del"
 		}
-		if k.verdict == admin.SalvageConflict && !k.salvaged {
-			s.conflicts.add(k.Name)
-		}
+		s.noteUnapplied(k)
 		s.addResultItem(item)
 	}
 }

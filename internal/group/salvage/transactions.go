@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"repld/internal/kv"
 	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -12,18 +14,37 @@ import (
 // maxTransactionKeys limits each list of an [admin.SalvageTransaction].
 const maxTransactionKeys = 8
 
-// reportPartialTransactions adds the records to the result of which the salvage applies some keys
+// Reasons of an [admin.SalvageKey].
+const (
+	reasonNotSelected = "not selected"
+	reasonNotRepeated = "not repeated"
+)
+
+// noteUnapplied remembers a key of which the salvage leaves out some or all changes.
+func (s *job) noteUnapplied(k *netEffect) {
+	switch {
+	case k.verdict == admin.SalvageConflict && !k.salvaged:
+		s.conflicts.add(k.Name)
+	case k.verdict == admin.SalvageExpired && k.touched && k.current.Type != 0:
+		s.outlived.add(k.Name)
+	case k.entry.Type == kv.TypeStream && (k.verdict == admin.SalvageApply || k.salvaged):
+		s.streams.add(k.Name)
+	}
+}
+
+// reportPartialTransactions adds the records to the result of which the salvage applies some changes
 // and skips others. It decides on each key alone, so it can write half of a transfer.
 func (s *job) reportPartialTransactions(ctx context.Context) error {
-	if len(s.conflicts) == 0 && s.except == nil && s.req.Keys == "*" {
+	skipsKeys := len(s.conflicts)+len(s.outlived)+len(s.streams) > 0 || s.except != nil || s.req.Keys != "*"
+	if !skipsKeys && len(s.libraries) == 0 && !s.flushes && !slices.Contains(s.swapped[:], true) {
 		return nil
 	}
 	r, withConflict := &s.result, 0
 	return s.eachRecord(ctx, func(record wal.Record, changes keychange.Record) {
-		if len(changes.Keys) < 2 || isRemoval(changes) {
+		if len(changes.Keys)+len(changes.Libraries)+len(changes.Databases) < 2 || isRemoval(changes) {
 			return
 		}
-		x, hasConflict := s.describeTransaction(record.LSN, changes.Keys)
+		x, hasConflict := s.describeTransaction(record.LSN, changes)
 		if x.Applied == nil || x.Skipped == nil {
 			return
 		}
@@ -39,32 +60,61 @@ func (s *job) reportPartialTransactions(ctx context.Context) error {
 }
 
 func (s *job) describeTransaction(
-	lsn wal.LSN, keys []*keychange.Key,
+	lsn wal.LSN, changes keychange.Record,
 ) (x admin.SalvageTransaction, hasConflict bool) {
 	x.LSN = lsn
-	for _, k := range keys {
-		key := admin.SalvageKey{Database: k.Database, Key: shortKey(k.Key)}
-		list := &x.Skipped
-		switch {
-		case k.Expired || k.Evicted: // no client has asked for that
-			continue
-		case s.excludesKey(k):
-			key.Reason = "excluded"
-		case !s.selectsKey(k.Name):
-			key.Reason = "not selected"
-		case s.conflicts.has(k.Name):
-			key.Reason = admin.SalvageConflict
-			hasConflict = true
-		default:
-			list = &x.Applied
+	add := func(part admin.SalvageKey) {
+		hasConflict = hasConflict || part.Reason == admin.SalvageConflict
+		list := &x.Applied
+		if part.Reason != "" {
+			list = &x.Skipped
 		}
 		if len(*list) < maxTransactionKeys {
-			*list = append(*list, key)
+			*list = append(*list, part)
 		} else {
 			x.More++
 		}
 	}
+	for _, e := range changes.Databases {
+		part := admin.SalvageKey{Op: "flush", Database: max(e.Database, 0), Reason: reasonNotRepeated}
+		if e.Op == layout.OpSwap {
+			part.Op = "swap"
+		}
+		add(part)
+	}
+	for _, k := range changes.Keys {
+		if !k.Expired && !k.Evicted { // no client has asked for that
+			add(admin.SalvageKey{Database: k.Database, Key: shortKey(k.Key), Reason: s.whySkipped(k)})
+		}
+	}
+	for _, l := range changes.Libraries {
+		part := admin.SalvageKey{Op: "function", Key: l.Name}
+		if last := s.libraries[l.Name]; s.req.Keys != "*" {
+			part.Reason = reasonNotSelected
+		} else if last != nil && !last.applied {
+			part.Reason = admin.SalvageConflict
+		}
+		add(part)
+	}
 	return x, hasConflict
+}
+
+// whySkipped returns why the salvage lacks a change, or "" if it has it.
+func (s *job) whySkipped(k *keychange.Key) string {
+	isRemoved := func(e layout.Effect) bool { return e.Op == layout.OpDelete }
+	switch {
+	case s.excludesKey(k):
+		return "excluded"
+	case !s.selectsKey(k.Name):
+		return reasonNotSelected
+	case s.conflicts.has(k.Name):
+		return admin.SalvageConflict
+	case s.outlived.has(k.Name):
+		return admin.SalvageExpired
+	case s.streams.has(k.Name) && (k.Groups || k.RangeRemoved || slices.ContainsFunc(k.Elements, isRemoved)):
+		return reasonNotRepeated
+	}
+	return ""
 }
 
 // shortKey cuts a key to the length that a result shows.

@@ -166,9 +166,10 @@ type SalvageTransaction struct {
 	More    int          `json:"more,omitempty"` // keys that are not listed
 }
 
-// SalvageKey is a key of a [SalvageTransaction].
+// SalvageKey is a key or another part of a [SalvageTransaction].
 type SalvageKey struct {
 	Database int    `json:"database,omitempty"`
 	Key      string `json:"key"`
-	Reason   string `json:"reason,omitempty"` // conflict, excluded or not selected
+	Reason   string `json:"reason,omitempty"` // why it is skipped
+	Op       string `json:"op,omitempty"`     // flush, swap or function; "" for a key
 }
