@@ -104,6 +104,9 @@ func (r *keyRestore) run(ctx context.Context, groups []admin.Group) error {
 	if err := cmp.Or(r.checkMatches(), r.checkConsent()); err != nil {
 		return err
 	}
+	if r.replace {
+		r.result.Undo = r.undoCommands()
+	}
 	if !r.o.Plan {
 		r.announce()
 	}
@@ -127,7 +130,9 @@ func (r *keyRestore) inAnyGroup(holds func(*keyGroup) bool) bool {
 	return slices.ContainsFunc(r.result.Groups, holds)
 }
 
-func needsAttention(g *keyGroup) bool { return g.Differs+g.Written+g.Target.Outdated > 0 }
+func needsAttention(g *keyGroup) bool {
+	return g.Differs+g.Written+g.Target.Outdated > 0 || g.Target.MoreOutdated
+}
 
 func hasKeys(g *keyGroup) bool { return g.KeyCounts != admin.KeyCounts{} }
 
@@ -262,7 +267,6 @@ func (r *keyRestore) checkConsent() error {
 func (r *keyRestore) announce() {
 	r.endProgressBar()
 	if r.replace {
-		r.result.Undo = r.undoCommands()
 		fmt.Fprintln(r.terminal, r.describeUndo())
 	}
 	fmt.Fprintf(r.terminal, "if this run is interrupted, resume it with:\n  %s\n", r.resumeCommand(r.result.Groups))

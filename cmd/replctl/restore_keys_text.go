@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"math"
 	"strings"
 	"time"
 
@@ -98,10 +97,14 @@ func (r *keyRestore) writeCounts(w io.Writer, g *keyGroup) {
 
 func writeKeyAdvice(w io.Writer, g *keyGroup) {
 	if n := g.Target.Outdated; n > 0 {
-		fmt.Fprintf(w, "WARNING: the target LACKS THE LAST WRITES of at least %s, which the mistake "+
-			"deleted later\n  restore each outdated key alone, first or with --replace: "+
+		fmt.Fprintf(w, "WARNING: the target LACKS THE LAST WRITES of %s, which a later match "+
+			"has deleted\n  restore each outdated key alone, first or with --replace: "+
 			"--keys KEY --before 'DEL KEY' --since %s\n",
 			plural.Count(n, "key"), g.Target.Matches[0].First.Format(time.RFC3339Nano))
+	}
+	if g.Target.MoreOutdated {
+		fmt.Fprintln(w, "WARNING: too many keys were written since the target to find all whose last write "+
+			"it lacks; to find those, plan again with a narrower --keys")
 	}
 	if g.Written > 0 {
 		fmt.Fprintln(w, "to overwrite a key that was written since the run began, stop its writers, "+
@@ -171,26 +174,20 @@ func (r *keyRestore) describeBursts() string {
 	fmt.Fprintf(&text, "the matches of %q are far apart in time, so the first may "+
 		"not be the mistake\n", r.o.Before)
 	var rows [][]string
-	var most uint64
-	var since string
 	for _, b := range r.bursts() {
 		rows = append(rows, []string{
 			b.First.Format(time.RFC3339Nano), b.Last.Sub(b.First).Round(time.Second).String(),
 			fmt.Sprint(b.Records), fmt.Sprint(b.Effects), fmt.Sprint(b.Flushes),
+			fmt.Sprintf("%d at %s", b.Peak, b.PeakTime.Format(time.RFC3339Nano)),
 		})
-		if b.Flushes > 0 {
-			b.Effects = math.MaxUint64 // a flush does not name its keys
-		}
-		if b.Effects == most {
-			since = "TIME"
-		} else if b.Effects > most {
-			most = b.Effects
-			since = b.First.Format(time.RFC3339Nano)
-		}
 	}
-	writeTable(&text, []string{"SINCE", ">FOR", ">RECORDS", ">MATCHES", ">FLUSHES"}, rows)
-	fmt.Fprintf(&text, "give the time of the mistake in --since, such as that of the largest:\n  %s",
-		r.typed("plan", "since").with("--since", since, "--plan"))
+	writeTable(&text, []string{"SINCE", ">FOR", ">RECORDS", ">MATCHES", ">FLUSHES", "MOST IN ONE RECORD"}, rows)
+	since, hint := "TIME", "; replctl log grep lists the changes of a key"
+	if largest, ok := r.bursts().Largest(); ok {
+		since, hint = largest.First.Format(time.RFC3339Nano), ", such as that of the largest"
+	}
+	fmt.Fprintf(&text, "give the time of the mistake in --since%s:\n  %s",
+		hint, r.typed("plan", "since").with("--since", since, "--plan"))
 	return text.String()
 }
 
@@ -200,6 +197,12 @@ func (r *keyRestore) describeUndo() string {
 		"replaced keys, or the others go back too"}
 	for i, command := range r.undoCommands() {
 		span, limit := r.result.Groups[i].Target.Undo, ""
+		if !span.Archived && span.LogBytes == 0 {
+			lines = append(lines, fmt.Sprintf("it is NOT POSSIBLE in group %s, whose log does not reach back to "+
+				"a checkpoint for long enough; save the present values first, with replctl export FILE",
+				r.result.Groups[i].Group))
+			continue
+		}
 		if !span.Until.IsZero() {
 			limit = " until " + span.Until.Format(time.RFC3339) + ","
 		}

@@ -81,6 +81,10 @@ func testRestoreKeysWithoutArchive(t *testing.T) {
 	req, err = b.findKeys(admin.KeyTargetRequest{ToLSN: checkpoint.Position.LSN}, "k")
 	requireNoError(t, err)
 	b.expectKeys(req, admin.KeyCounts{Restored: 1})
+	found, err := admin.FindKeyTarget.Run(t.Context(), b.api(), admin.KeyTargetRequest{ToLSN: req.LSN, Start: req.Start}, nil)
+	if err != nil || found.Undo != (admin.UndoSpan{}) {
+		t.Errorf("no log leads to the start, but the undo is %+v: %v", found.Undo, err)
+	}
 }
 
 // R35: a run without an archive can be resumed after it has written more than wal.retain.

@@ -98,6 +98,22 @@ func testRestoreKeysVerdicts(t *testing.T) {
 	c.runAll("GET k:other = 2")
 }
 
+// R37: keys do not join the data of another database, and a pending entry belongs to its consumer.
+func TestRestoreKeysAfterSwap(t *testing.T) { bubble.Test(t, testRestoreKeysAfterSwap) }
+func testRestoreKeysAfterSwap(t *testing.T) {
+	a := startThreeNodes(t, nil).nodes["a"]
+	c := a.inlineClient()
+	c.runAll("XADD s 1 f v; XGROUP CREATE s g 0; XREADGROUP GROUP g first STREAMS s >; SET k 1")
+	before := a.logEnd().LSN
+	c.runAll("DEL k; XCLAIM s g second 0 1; SWAPDB 0 1")
+	_, err := a.findKeys(admin.KeyTargetRequest{Before: "DEL k"}, "*")
+	requireRefusal(t, err, fmt.Sprint("--to-lsn ", before))
+	c.runAll("SWAPDB 0 1")
+	req, err := a.findKeys(admin.KeyTargetRequest{ToLSN: before}, "*")
+	requireNoError(t, err)
+	a.expectKeys(req, admin.KeyCounts{Restored: 1, Differs: 1})
+}
+
 // R24, R37: clients see nothing of a staged key, and then one write.
 func TestStagedKeyIsOneWrite(t *testing.T) { bubble.Test(t, testStagedKeyIsOneWrite) }
 func testStagedKeyIsOneWrite(t *testing.T) {

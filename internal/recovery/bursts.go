@@ -27,6 +27,9 @@ func (all *Bursts) Add(b admin.Burst) {
 		last.Records += b.Records
 		last.Effects += b.Effects
 		last.Flushes += b.Flushes
+		if b.Peak > last.Peak {
+			last.Peak, last.PeakTime = b.Peak, b.PeakTime
+		}
 		if b.Last.After(last.Last) {
 			last.Last = b.Last
 		}
@@ -35,7 +38,7 @@ func (all *Bursts) Add(b admin.Burst) {
 	if len(list) == maxBursts {
 		smallest := 1
 		for i := 2; i < len(list); i++ {
-			if a, b := list[i], list[smallest]; cmp.Or(cmp.Compare(a.Flushes, b.Flushes), cmp.Compare(a.Effects, b.Effects)) < 0 {
+			if compareSizes(list[i], list[smallest]) < 0 {
 				smallest = i
 			}
 		}
@@ -44,7 +47,28 @@ func (all *Bursts) Add(b admin.Burst) {
 	*all = append(list, b)
 }
 
+// compareSizes counts a flush as more than any keys, because it does not name its own.
+func compareSizes(a, b admin.Burst) int {
+	if a.Flushes+b.Flushes > 0 {
+		return cmp.Compare(min(a.Flushes, 1), min(b.Flushes, 1))
+	}
+	return cmp.Compare(a.Effects, b.Effects)
+}
+
+func isRoutine(b admin.Burst) bool { return b.Last.Sub(b.First) > maxBurstLength }
+
 // AreFarApart reports whether the first match may not belong to the same mistake as the others.
-func (all Bursts) AreFarApart() bool {
-	return len(all) > 1 || (len(all) == 1 && all[0].Last.Sub(all[0].First) > maxBurstLength)
+func (all Bursts) AreFarApart() bool { return len(all) > 1 || slices.ContainsFunc(all, isRoutine) }
+
+// Largest returns the burst that is most likely a mistake. There is none if another is as large, or
+// if it is so long that the mistake may begin anywhere in it.
+func (all Bursts) Largest() (largest admin.Burst, ok bool) {
+	for i, b := range all {
+		if order := compareSizes(b, largest); i == 0 || order > 0 {
+			largest, ok = b, true
+		} else if order == 0 {
+			ok = false
+		}
+	}
+	return largest, ok && !isRoutine(largest)
 }

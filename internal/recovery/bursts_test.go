@@ -10,7 +10,7 @@ import (
 
 func matchAt(second int, effects uint64) admin.Burst {
 	at := time.Unix(int64(second), 0)
-	return admin.Burst{First: at, Last: at, Records: 1, Effects: effects}
+	return admin.Burst{First: at, Last: at, Records: 1, Effects: effects, Peak: effects, PeakTime: at}
 }
 
 func TestMatchesAreFarApartAfterPauseOrMinute(t *testing.T) {
@@ -37,5 +37,23 @@ func TestBurstsKeepFirstLargestAndLast(t *testing.T) {
 	all.Add(kept[2])
 	if len(all) != maxBursts || !slices.Equal(append(all[:2:2], all[maxBursts-1]), kept) {
 		t.Errorf("%+v", all)
+	}
+}
+
+func TestMistakeAmongRoutineMatchesIsShownButNotGuessed(t *testing.T) {
+	var all Bursts
+	for second := range 100 {
+		all.Add(matchAt(second, 1))
+	}
+	mistake := matchAt(100, 400)
+	all.Add(mistake)
+	if _, ok := all.Largest(); ok || all[0].PeakTime != mistake.First {
+		t.Errorf("%+v has a largest burst: %t", all, ok)
+	}
+	for i, want := range []bool{true, false} {
+		all.Add(matchAt(200+10*i, 900))
+		if largest, ok := all.Largest(); ok != want || largest != all[1] {
+			t.Errorf("the largest of %+v is %+v: %t", all, largest, ok)
+		}
 	}
 }

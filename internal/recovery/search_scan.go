@@ -42,7 +42,8 @@ func (s *Search) Scan(
 	case err != nil:
 		return fmt.Errorf("search the log after LSN %d for %q: %w", s.LSN, t.Before, err)
 	}
-	remedy := strings.Join(append(s.Unsearched(), "search with replctl log grep"), "; ")
+	remedy := strings.Join(append(s.Unsearched(),
+		"search with replctl log grep", "an expiry or eviction never matches, and needs --to-time"), "; ")
 	return &admin.Error{Code: admin.CodeUsage, Reason: admin.ReasonNoMatch, Message: fmt.Sprintf(
 		"no record after LSN %d matches %q, up to the end of the log at LSN %d; %s",
 		max(start.LSN, t.After), t.Before, max(start.LSN, s.LSN), remedy)}

@@ -75,10 +75,11 @@ type Mistake struct {
 // Search places a target among the frames of a log. It uses no clock, file or socket.
 type Search struct {
 	Point
-	Mistake  Mistake
-	Bursts   Bursts   // of its matches
-	BurstEnd wal.LSN  // the last match of the first burst
-	Unread   []Unread // by [Search.Scan]
+	Mistake Mistake
+	Bursts  Bursts   // of its matches
+	Unread  []Unread // by [Search.Scan]
+	// OnDiscarded, if set, is called with each record from the first match of Target.Before on.
+	OnDiscarded func(r wal.Record, written time.Time) error
 
 	target  Target
 	filter  predicate.EffectFilter
@@ -139,7 +140,12 @@ func (s *Search) keep(f *wal.Frame, last wal.LSN) {
 func (s *Search) addMatches(f *wal.Frame) (err error) {
 	isOlder := !s.target.Since.IsZero() && s.older.Place(f) == ByTarget
 	if !isOlder && f.Last() > s.target.After {
-		err = f.Each(func(r wal.Record) error { return s.addMatch(r, f.Time.UTC()) })
+		err = f.Each(func(r wal.Record) error {
+			if err := s.addMatch(r, f.Time.UTC()); err != nil || s.Mistake.Matches == 0 || s.OnDiscarded == nil {
+				return err
+			}
+			return s.OnDiscarded(r, f.Time)
+		})
 	}
 	if s.Mistake.Matches > 0 {
 		s.keep(f, s.Mistake.LSN-1)
@@ -167,7 +173,9 @@ func (s *Search) addMatch(r wal.Record, written time.Time) error {
 	m.Effects += n
 	m.LastLSN = r.LSN
 	m.LastTime = written
-	return s.addToBursts(r, admin.Burst{First: written, Last: written, Records: 1, Effects: n})
+	return s.addToBursts(r, admin.Burst{
+		First: written, Last: written, Records: 1, Effects: n, Peak: n, PeakTime: written,
+	})
 }
 
 // BeginsWithFlush reports whether the first match is a flush.
@@ -180,7 +188,6 @@ func (s *Search) addToBursts(r wal.Record, match admin.Burst) error {
 	if s.Bursts.Add(match); len(s.Bursts) > 1 {
 		return err
 	}
-	s.BurstEnd = r.LSN
 	if s.Mistake.Matches == 1 || s.BeginsWithFlush() {
 		for db := range s.flushed {
 			isFlushed := slices.ContainsFunc(flushes, keychange.Name{Database: db}.AffectedBy)

@@ -78,7 +78,7 @@ func TestRestoreKeysNamesOutdatedKeys(t *testing.T) {
 	_, err := gradual.Exec(t.Context())
 	cluster.Must(t, err)
 	out := c.shell(n, "replctl restore --keys 'k*' --before 'DEL k*'", 3)
-	flags := c.find(out, `(?s)outdated +0 +"k2".*at least 1 key,.*(--keys KEY .*Z)`)
+	flags := c.find(out, `(?s)outdated +0 +"k2".*of 1 key,.*(--keys KEY .*Z)`)
 	c.shell(n, "replctl restore --replace --force "+strings.ReplaceAll(flags, "KEY", "k2"), 0)
 	c.expect("[1 2 1]", "MGET", "k1", "k2", "k3")
 }

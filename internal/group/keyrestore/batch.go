@@ -142,7 +142,7 @@ func (r *round) add(ctx context.Context, k *candidate) error {
 			r.staged = c.UncountedBytes()
 		}
 		rows, size := c.NextRecord()
-		return r.write(ctx, rows, size, func(t *kv.Txn) error { return t.StageRows(c) })
+		return r.write(ctx, k.key, rows, size, func(t *kv.Txn) error { return t.StageRows(c) })
 	})
 	defer c.End()
 	r.staged = 0
@@ -169,7 +169,7 @@ func (r *round) writeNext(ctx context.Context) error {
 		return nil
 	}
 	skipped := make([]bool, len(r.next))
-	err := r.write(ctx, r.rows, r.bytes, func(t *kv.Txn) (err error) {
+	err := r.write(ctx, r.next[0].key, r.rows, r.bytes, func(t *kv.Txn) (err error) {
 		for i := 0; i < len(r.next) && err == nil; i++ {
 			skipped[i], err = r.put(t, r.next[i])
 		}
@@ -195,8 +195,9 @@ func (r *round) put(t *kv.Txn, w keyWrite) (skipped bool, _ error) {
 	return false, t.PutKeyCopy(w.copy)
 }
 
-// write writes a record of about so many rows and bytes, unless the run is a plan.
-func (r *round) write(ctx context.Context, rows, size int, fn func(*kv.Txn) error) error {
+// write writes a record of about so many rows and bytes, unless the run is a plan. key is its first,
+// and its only one if it exceeds [kv.PartBytes].
+func (r *round) write(ctx context.Context, key []byte, rows, size int, fn func(*kv.Txn) error) error {
 	r.pace.yield(ctx)
 	if r.req.Plan {
 		return context.Cause(ctx)
@@ -211,7 +212,11 @@ func (r *round) write(ctx context.Context, rows, size int, fn func(*kv.Txn) erro
 	account := r.o.Memory.Open(nil)
 	defer account.Close()
 	charge := account.NewCharge(membudget.Records)
-	if err := charge.Await(ctx, nil, membudget.Need{Bytes: kv.RecordMemory(rows, size, size)}); err != nil {
+	switch err := charge.Await(ctx, nil, membudget.Need{Bytes: kv.RecordMemory(rows, size, size)}); {
+	case errors.Is(err, membudget.ErrOversized):
+		return admin.RefusedErrorf("key %.200q has an element that is too large for the memory of %s; "+
+			"raise limits.memory, or leave the key out of --keys", key, r.o.Node)
+	case err != nil:
 		return fmt.Errorf("%w; wait until the clients of %s need less, or raise limits.memory", err, r.o.Node)
 	}
 	return r.o.Seq.RunAsClient(ctx, func(seq backend.Sequence) error {

@@ -91,6 +91,6 @@ func (c *changedKeys) has(db int, key []byte) (changed bool, err error) {
 }
 
 func errFlushed(db int) error {
-	return notResumable("database %d was flushed or swapped since the run began; "+
-		"to go on in other databases, add --db to the command that resumes it", db)
+	return notResumable("database %d was flushed or swapped since the run began; a FLUSHDB of "+
+		"the only database with keys counts for all", db)
 }

@@ -177,12 +177,17 @@ func (d *digest) addModuleValue(v value) error {
 func (d *digest) addStream(v value) error {
 	var s collection.Stream
 	var first collection.StreamID
+	const pendingMark = 0 // a third number, which no other element has
 	addEntry := func(id collection.StreamID, entry []byte) bool { return d.add(nil, entry, id.Ms, id.Seq) }
 	addGroup := func(g *collection.Group) error {
 		d.add(g.Name, []byte("read"), g.Last.Ms, g.Last.Seq)
-		return g.EachPending(nil, first, collection.LastStreamID, func(p collection.PendingEntry) bool {
-			return d.add(g.Name, []byte("pending"), p.ID.Ms, p.ID.Seq)
+		var lookupErr error
+		err := g.EachPending(nil, first, collection.LastStreamID, func(p collection.PendingEntry) bool {
+			var owner *collection.Consumer
+			owner, lookupErr = g.ConsumerByNumber(p.Consumer)
+			return lookupErr == nil && d.add(g.Name, owner.Name, p.ID.Ms, p.ID.Seq, pendingMark)
 		})
+		return cmp.Or(err, lookupErr)
 	}
 	return v.walk(&s, func() error {
 		addEntry(s.Last, nil)

@@ -60,7 +60,7 @@ func (s *Service) Restore(
 		}),
 	}
 	err := r.buildAndCopy(ctx, progress)
-	if s.o.History.Archived == nil && (err != nil || req.Plan) {
+	if s.o.History.Archived == nil && (err != nil || req.Plan || r.result.Differs > 0) { // a command follows
 		s.hold.release(resumeTime)
 	} else {
 		s.hold.release(0)
@@ -228,6 +228,16 @@ func (r *run) count(db int, k *candidate) {
 	if k.verdict == admin.KeyReplaced || k.verdict == admin.KeyDiffers || k.verdict == admin.KeyWritten {
 		r.result.Listed = appendListed(r.result.Listed, db, k.key, k.verdict)
 	}
+}
+
+// appendListed adds a key to a list, unless that is full.
+func appendListed(list []admin.ListedKey, db int, key []byte, verdict admin.KeyVerdict) []admin.ListedKey {
+	if len(list) == admin.MaxListedKeys {
+		return list
+	}
+	item := admin.ListedKey{Database: db, Verdict: verdict}
+	item.Name, item.Truncated = usage.QuoteName(key)
+	return append(list, item)
 }
 
 // sumUp completes the result.

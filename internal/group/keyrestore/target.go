@@ -9,8 +9,10 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/group/restore/rules"
+	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
 	"repld/internal/recovery"
+	"repld/internal/recovery/predicate"
 	"repld/wal"
 )
 
@@ -41,7 +43,7 @@ func (s *Service) FindTarget(
 	if search.beginsLate() {
 		out.Unsearched = append(out.Unsearched, "earlier matches are not known: "+search.errLogBegins().Error())
 	}
-	err := s.findOutdated(ctx, req, search.Search, &out)
+	err := search.checkLaterRecords(&out)
 	return out, err
 }
 
@@ -64,8 +66,9 @@ type targetSearch struct {
 	req admin.KeyTargetRequest
 
 	from       wal.Position
-	fromTime   time.Time // of the frame after from
-	rolledBack bool      // the frame after the point follows a rollback
+	fromTime   time.Time     // of the frame after from
+	rolledBack bool          // the frame after the point follows a rollback
+	later      *laterRecords // nil without a predicate
 }
 
 func (s *targetSearch) run(ctx context.Context, progress recovery.Progress) error {
@@ -81,6 +84,10 @@ func (s *targetSearch) run(ctx context.Context, progress recovery.Progress) erro
 	if err != nil {
 		return err
 	}
+	if mistake, err := predicate.Parse(req.Before); err == nil {
+		s.later = newLaterRecords(newSelection(req.Keys, req.Databases, s.o.Slots), mistake)
+		s.OnDiscarded = s.addLaterRecord
+	}
 	pace := pacer{busy: s.o.Busy}
 	err = s.Scan(s.from, req.Start.LSN, progress, func(f *wal.Frame) bool {
 		pace.yield(ctx)
@@ -88,12 +95,39 @@ func (s *targetSearch) run(ctx context.Context, progress recovery.Progress) erro
 		if f.First == s.LSN+1 {
 			s.rolledBack = followsRollback(s.At, f)
 		}
-		return req.After == 0 || s.Bursts == nil || f.Time.Sub(s.Bursts[0].Last) <= recovery.BurstPause
+		return true
 	}, logs...)
 	if admin.ReasonOf(err) == admin.ReasonNoMatch && s.beginsLate() {
 		return s.errTooOld(fmt.Errorf("nothing matches, but %w", s.errLogBegins()))
 	}
 	return cmp.Or(context.Cause(ctx), err, s.checkFound())
+}
+
+func (s *targetSearch) addLaterRecord(r wal.Record, written time.Time) error {
+	changes, err := keychange.DecodeWithOrigin(r, written)
+	s.later.add(r.LSN, changes)
+	return err
+}
+
+// checkLaterRecords adds the outdated keys to target. It refuses databases that were swapped since,
+// where the keys would join other data.
+func (s *targetSearch) checkLaterRecords(target *admin.KeyTarget) error {
+	if s.later == nil {
+		return nil
+	}
+	databases := newSelection(nil, target.Databases, s.o.Slots).databases
+	for _, db := range databases {
+		if lsn := s.later.swaps[db]; lsn != 0 {
+			return admin.RefusedErrorf("database %d was swapped at LSN %d, so the keys would join other data; "+
+				"swap it back if necessary, and then give --to-lsn %d in place of --before", db, lsn, target.LSN)
+		}
+	}
+	for _, name := range s.later.outdated(databases) {
+		target.Outdated++
+		target.Listed = appendListed(target.Listed, name.Database, []byte(name.Key), admin.KeyOutdated)
+	}
+	target.MoreOutdated = s.later.incomplete
+	return nil
 }
 
 // seek sets s.from, and returns the logs that continue it.

@@ -29,6 +29,9 @@ func (s *Service) undoSpan(start wal.Position, earlier time.Time) (span admin.Un
 			span.Until = s.endOfCheckpoint(c.Created)
 		}
 	}
+	if base < log.Start().LSN {
+		return admin.UndoSpan{}
+	}
 	span.LogBytes = s.o.LogRetain
 	for _, segment := range log.Segments() {
 		if segment.Last > base {

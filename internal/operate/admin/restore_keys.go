@@ -39,13 +39,15 @@ type KeyTarget struct {
 	// flushed, and otherwise those of the request.
 	Flush     bool  `json:"flush,omitempty"`
 	Databases []int `json:"databases,omitempty"`
-	// Matches has the first burst of matches, and the largest of the later ones that were read.
+	// Matches has the first burst of matches, and the largest of the later ones.
 	Matches    []Burst  `json:"matches,omitempty"`
 	Unsearched []string `json:"unsearched,omitempty"` // describes each range that could not be read
 	Undo       UndoSpan `json:"undo"`
 	// Outdated counts the keys with [KeyOutdated], and Listed has the first of them.
 	Outdated uint64      `json:"outdated,omitempty"`
 	Listed   []ListedKey `json:"listed,omitempty"`
+	// MoreOutdated is set if too many keys were written since the target to find all of those.
+	MoreOutdated bool `json:"more_outdated,omitempty"`
 }
 
 // Burst is a series of matching records without a long pause.
@@ -55,9 +57,12 @@ type Burst struct {
 	Records uint64    `json:"records"`
 	Effects uint64    `json:"effects"`
 	Flushes uint64    `json:"flushes,omitempty"` // records that are one, whatever their effects
+	// Peak is the most effects in one record, and PeakTime the time of the first such record.
+	Peak     uint64    `json:"peak"`
+	PeakTime time.Time `json:"peak_time"`
 }
 
-// UndoSpan says how long the state at the start of a run can be built.
+// UndoSpan says how long the state at the start of a run can be built. If it is zero, it cannot.
 type UndoSpan struct {
 	Archived bool      `json:"archived"`
 	Until    time.Time `json:"until,omitzero"` // zero if no time ends it
