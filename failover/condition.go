@@ -109,7 +109,8 @@ func (c Condition) CheckLead(node string, on Occasion, allRespond bool) *Refusal
 	case c.Exiting:
 		return refuse(ReasonExiting, "is shutting down", "start it again")
 	case c.Stateless != "":
-		return refuse(ReasonStateless, "has no state: "+c.Stateless, "wait until the active has sent it one")
+		return refuse(ReasonStateless, "has no state: "+c.Stateless,
+			"wait until the active has sent it one; if no node has a state, run replctl reseed --from-archive")
 	case c.Blank:
 		return refuse(ReasonBlank, "has no data", "it becomes eligible once it has been seeded")
 	case c.Held:

@@ -185,8 +185,12 @@ func backupCheckText(g groupCheck) string {
 	s := fmt.Sprintf("%s with %s, %s; %s\n",
 		plural.Count(g.Backups, "backup"), plural.Count(g.Objects, "object"),
 		bytesize.Format(g.Bytes), plural.Count(g.Chunks, "log chunk"))
-	if len(g.Problems) == 0 {
-		s += fmt.Sprintf("any point from LSN %d to LSN %d can be restored\n", g.From.LSN, g.To.LSN)
+	if len(g.Problems) == 0 || g.To.LSN > 0 {
+		format := "any point from LSN %d to LSN %d can be restored\n"
+		if len(g.Problems) > 0 {
+			format = "in spite of the problems below, LSN %d to LSN %d can be read\n"
+		}
+		s += fmt.Sprintf(format, g.From.LSN, g.To.LSN)
 		if !g.FromTime.IsZero() && !g.ToTime.IsZero() {
 			s += fmt.Sprintf("  that is from %s to the last archived record at %s\n",
 				g.FromTime.Format(time.RFC3339Nano), g.ToTime.Format(time.RFC3339Nano))

@@ -88,3 +88,12 @@ func TestBackupCheckPrintsThePeriod(t *testing.T) {
 		t.Error(out, said)
 	}
 }
+
+func TestBackupCheckPrintsThePointsBeforeAGap(t *testing.T) {
+	var g groupCheck
+	g.From.LSN, g.To.LSN = 2, 4
+	g.Problems = []string{"gap in the archived log"}
+	if text := backupCheckText(g); !strings.Contains(text, "LSN 2 to LSN 4 can be read") {
+		t.Error(text)
+	}
+}

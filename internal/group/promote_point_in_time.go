@@ -177,7 +177,8 @@ func (p *promotion) checkFound(t recovery.Target, s *recovery.Search, applied wa
 		return nil
 	case t.Before != "":
 		reason = failover.ReasonTargetNotReached
-		fact = fmt.Sprintf("no record after LSN %d, the applied position of %s, matches %q", applied, name, t.Before)
+		fact = fmt.Sprintf("no record after LSN %d matches %q, and %s has applied up to LSN %d",
+			max(applied, t.After), t.Before, name, applied)
 		remedy = "search with replctl log grep, and if the record is already applied here, " + remedy
 	default:
 		reason = failover.ReasonTargetNotReached

@@ -154,11 +154,8 @@ func (s *State) applyAll(queue <-chan []*wal.Frame, end wal.LSN) error {
 	report, from := s.o.Progress.Throttled(), s.Point.LSN
 	var size int64 // of the records that may be only in memory
 	for frames := range queue {
-		size = min(size, 2*s.o.MemTableBytes)
-		for _, f := range frames {
-			size += f.Size()
-		}
-		err := s.o.CheckSpace(size)
+		var err error
+		size, err = s.reserveSpace(size, frames)
 		if err == nil && s.BeforeApply != nil {
 			err = s.BeforeApply(s.Point.At, frames)
 		}
@@ -172,6 +169,23 @@ func (s *State) applyAll(queue <-chan []*wal.Frame, end wal.LSN) error {
 		report(fmt.Sprint("replaying the log: LSN ", s.Point.LSN), Share(s.Point.LSN-from, max(end, from)-from))
 	}
 	return nil
+}
+
+// reserveSpace checks that frames fit on the disk beside so many unflushed bytes, and returns their
+// sum. If they do not, it flushes those first, because they may overwrite each other.
+func (s *State) reserveSpace(unflushed int64, frames []*wal.Frame) (int64, error) {
+	var size int64
+	for _, f := range frames {
+		size += f.Size()
+	}
+	unflushed = min(unflushed, 2*s.o.MemTableBytes)
+	if err := s.o.CheckSpace(unflushed + size); err == nil || unflushed == 0 {
+		return unflushed + size, err
+	}
+	if err := s.Flush(); err != nil {
+		return 0, err
+	}
+	return size, s.o.CheckSpace(size)
 }
 
 // Digest reads all rows, and returns their digest.

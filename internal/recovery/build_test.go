@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 	"repld/internal/kv"
 	"repld/snapshot"
 	"repld/test/support/faultfs"
+	"repld/test/support/testlog"
 )
 
 // R19: the frames of a clock that was ahead and was corrected before the target are applied. The
@@ -56,12 +58,23 @@ func TestProgressIsThrottled(t *testing.T) {
 	})
 }
 
-// Each batch would fit, but they are written together.
+// Each batch would fit, but they are written together. That is no obstacle if they overwrite each
+// other.
 func TestSpaceCheckCountsUnflushedRecords(t *testing.T) {
-	l, disk := newLog(t, make([]int64, 3*batchFrames)...), faultfs.NewDisk()
-	disk.SetCapacity(2 * batchFrames * l.Frames[batchFrames].Size())
-	_, err := Build(t.Context(), Options{FS: disk, Dir: "/state"}, Empty(), framesOf(t.Context(), l.Frames...), Target{})
-	if !errors.Is(err, snapshot.ErrNoSpace) {
-		t.Errorf("got %v", err)
+	for keys, want := range map[int]error{4 * batchFrames: snapshot.ErrNoSpace, 1: nil} {
+		l, disk := testlog.New(t, time.Unix(1, 0)), faultfs.NewDisk()
+		for i := range 4 * batchFrames {
+			key := make([]byte, 500)
+			_, _ = rand.NewChaCha8([32]byte{byte(i % keys), byte(i % keys >> 8)}).Read(key) // never fails
+			l.Add(time.Unix(1, 0), testlog.Set(string(key)))
+		}
+		disk.SetCapacity(5 * batchFrames * l.Frames[batchFrames].Size() / 2)
+		s, err := Build(t.Context(), Options{FS: disk, Dir: "/state"}, Empty(), framesOf(t.Context(), l.Frames...), Target{})
+		if err == nil {
+			err = s.Close()
+		}
+		if !errors.Is(err, want) {
+			t.Errorf("%d keys: got %v, want %v", keys, err, want)
+		}
 	}
 }

@@ -53,6 +53,9 @@ func (m *Mistake) Explain(err error) error {
 	case errors.Is(err, builder.ErrNotArchived):
 		return fmt.Errorf("%w; to use the logs of the nodes too, replace --before with --to-time %s",
 			err, m.Time.Add(-time.Nanosecond).Format(time.RFC3339Nano))
+	case errors.Is(err, archive.ErrNotFound) && m.Matches == 1:
+		return fmt.Errorf("%w; the target is before LSN %d of %s, the only match of --before",
+			err, m.LSN, m.Time.Format(time.RFC3339))
 	case errors.Is(err, archive.ErrNotFound):
 		return fmt.Errorf("%w; the target is before LSN %d of %s, the first of %d matches of --before; "+
 			"to choose a later one, use --since", err, m.LSN, m.Time.Format(time.RFC3339), m.Matches)

@@ -156,6 +156,8 @@ func Run(ctx context.Context, o Options) (Result, error) {
 		err = errors.Join(err, r.fs().RemoveAll(r.path(datadir.Staging)))
 	} else if !r.InPlace {
 		err = fmt.Errorf("%w; repeat the command, or delete its download in %s", err, r.path(datadir.Staging))
+	} else {
+		err = fmt.Errorf("%w; repeat the command, whose download is kept for a day", err)
 	}
 	err = errors.Join(err, lock.Close())
 	r.result.Seconds = time.Since(r.began).Seconds()
