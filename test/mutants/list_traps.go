@@ -5,7 +5,7 @@ package mutants
 
 var trapMutants = []Mutant{
 	{Name: "lost-answer-is-forgotten", Rule: "R13", Critical: true, File: "internal/redis/server/forwarder_delivery.go",
-		Find:    "\t\tf.recoverAnswer(ctx, l, first, end, err)\n",
+		Find:    "\t\tf.recoverAnswer(ctx, l, end, err)\n",
 		Replace: "", Layers: layers(trapTests.only("TestLost"))},
 	{Name: "groups-share-a-prefix", Rule: "R7", Critical: false, File: "internal/collection/consumer_group.go",
 		Find:    "	g := &Group{Name: bytes.Clone(name), s: s, id: id, changed: true}\n",

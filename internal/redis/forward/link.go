@@ -62,6 +62,7 @@ type Link struct {
 	grantsRoom bool    // for the last request, so the sending side must stay open
 	lastIssued uint64  // last value returned by NextRequestNumber
 	number     uint64  // of the last request
+	commands   int     // of the last request
 	stamp      wal.LSN // stamp of the last request; raised by progress messages
 }
 

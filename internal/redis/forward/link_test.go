@@ -63,11 +63,14 @@ func TestWireFormat(t *testing.T) {
 	same(answer, AnswerHeader{Last: LastWritePos{7, 13}, Written: 12, Lengths: []uint32{0}}, err)
 	same(answer.Append(encodeProgress(11), VersionOutcomes), unhex(t, goldenProgress+goldenAnswer), nil)
 
-	outcome, err := l.QueryOutcome(t.Context(), l.LastRequestQuery(2, 3), 100)
+	asked := l.LastRequestQuery(0)
+	same(asked.First, request.Commands, nil)
+	asked.First, asked.Count = 2, 3
+	outcome, err := l.QueryOutcome(t.Context(), asked, 100)
 	same(outcome, Outcome{Replies: [][]byte{{}}, Last: LastWritePos{7, 13}}, err)
 	same(conn.sent.Bytes(), unhex(t, goldenQuery), nil)
 	query, err := ReadOutcomeQuery(&conn.sent)
-	same(query, l.LastRequestQuery(2, 3), err)
+	same(query, asked, err)
 }
 
 // No decoder accepts more commands than a request may have.

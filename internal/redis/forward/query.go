@@ -25,15 +25,15 @@ type OutcomeQuery struct {
 // Outcome answers an [OutcomeQuery].
 type Outcome struct {
 	// Replies has one element for each command, from First on, that must not run again. An empty
-	// one means that the reply is not known. Later commands had no effect and never will.
+	// one means that the reply is not known. Later commands have written nothing and never will.
 	Replies [][]byte
 	// Last is at or after all writes of the request.
 	Last LastWritePos
 }
 
-// LastRequestQuery returns the query for count commands of the last request that was sent on l.
-func (l *Link) LastRequestQuery(first, count int) OutcomeQuery {
-	return OutcomeQuery{Link: l.Identity, Number: l.number, Stamp: l.stamp, First: first, Count: count}
+// LastRequestQuery returns the query for the final count commands of the last request on l.
+func (l *Link) LastRequestQuery(count int) OutcomeQuery {
+	return OutcomeQuery{Link: l.Identity, Number: l.number, Stamp: l.stamp, First: l.commands - count, Count: count}
 }
 
 // QueryOutcome sends q and returns the answer. limit is passed to ReceiveReplies.

@@ -98,7 +98,7 @@ func (l *Link) encode(r Request, appendCommands func([]byte) []byte) *[]byte {
 	head := len(b)
 	b = appendCommands(b)
 	binary.BigEndian.PutUint64(b[RequestHead-8:], uint64(len(b)-head))
-	l.number, l.stamp = r.Number, r.Stamp
+	l.number, l.stamp, l.commands = r.Number, r.Stamp, r.Commands
 	*buf = b
 	return buf
 }

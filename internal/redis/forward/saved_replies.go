@@ -13,6 +13,9 @@ const (
 	// MaxSavedReply is the length above which a reply is not saved. It is small, because its copies
 	// take their memory without waiting for it.
 	MaxSavedReply = 8 << 20
+	// MaxSavedRead replaces it for a read, whose reply is copied into the log only because a write
+	// follows it.
+	MaxSavedRead = 16 << 10
 	// replyMargin is how much longer than the standby's wait for an active a saved reply is kept.
 	// It covers the time until the standby notices that an answer is lost.
 	replyMargin = time.Minute
@@ -25,11 +28,14 @@ const (
 // servedRequest is the state of the request that a [ServedLink] is executing.
 type servedRequest struct {
 	// These fields belong to the goroutine that owns the link's session.
-	number   uint64         // 0: no replies are saved
-	parsed   int            // commands so far
-	unsaved  []indexedReply // replies to no-op writes since the last write with an effect
-	written  wal.LSN        // last record that the request wrote
-	onAppend func(wal.LSN)  // raises written; created once, so that a write does not allocate
+	number    uint64         // 0: no replies are saved
+	commands  int            // in all
+	parsed    int            // commands so far
+	unsaved   []indexedReply // the replies since the last write with an effect
+	readBytes int            // of the replies to all reads so far
+	divided   bool           // see [ServedLink.DivideBeforeWrite]
+	written   wal.LSN        // last record that the request wrote
+	onAppend  func(wal.LSN)  // raises written; created once, so that a write does not allocate
 
 	// These fields need a lock, because a blocked command runs on the goroutine that unblocks it.
 	mu struct {
@@ -45,7 +51,9 @@ type indexedReply struct {
 }
 
 func (q *servedRequest) begin(r Request) {
-	q.number, q.parsed, q.unsaved, q.written = r.Number, 0, nil, 0
+	q.number, q.commands = r.Number, r.Commands
+	q.parsed, q.readBytes, q.written = 0, 0, 0
+	q.unsaved, q.divided = nil, false
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.mu.stamp, q.mu.used = r.Stamp, false
@@ -95,36 +103,62 @@ func (l *ServedLink) SendProgress(committed wal.LSN) error {
 	return err
 }
 
-// ExecutedWrite is a write command whose reply is to be saved.
-type ExecutedWrite struct {
-	Index     int    // position in its request
-	Reply     []byte // nil if it cannot be saved
-	HasEffect bool   // it changed the state or published a message
+// NoteWrite keeps the reply to a write without effect. That may run again unless a later one has an
+// effect, so its reply goes into the record of that later write. Polling an empty queue thus writes
+// nothing.
+func (l *ServedLink) NoteWrite(index int, reply []byte) {
+	q := &l.request
+	if index < q.commands-1 && len(reply) <= kv.MaxReplyBytes {
+		q.unsaved = append(q.unsaved, indexedReply{index, bytes.Clone(reply)})
+	}
 }
 
-// SaveReply saves the reply to w in t, the transaction of w, for a standby that waits up to wait
-// for an active. A write without effect may run again unless a later one has an effect, so its
-// reply goes into the record of that later write. Polling an empty queue thus writes nothing.
-func (l *ServedLink) SaveReply(t *kv.Txn, w ExecutedWrite, wait time.Duration) error {
-	q := &l.request
-	if len(w.Reply) > MaxSavedReply || (!w.HasEffect && len(w.Reply) > kv.MaxReplyBytes) {
-		w.Reply = nil
+// NoteRead is like [ServedLink.NoteWrite] for a read, which must not run again after a later write
+// either. complete is false if reply is only the beginning of a long one.
+func (l *ServedLink) NoteRead(index int, reply []byte, complete bool) {
+	if !complete {
+		l.request.readBytes += MaxSavedRead
 	}
-	if !w.HasEffect {
-		q.unsaved = append(q.unsaved, indexedReply{w.Index, bytes.Clone(w.Reply)})
-		return nil
+	l.request.readBytes += len(reply)
+	if complete && len(reply) <= MaxSavedRead {
+		l.NoteWrite(index, reply)
+	}
+}
+
+// DivideBeforeWrite is called before a write, and reports whether the answer must end there. That
+// keeps large reads out of the log. It is done only before the first record, where it costs a round
+// trip but no further commit.
+func (l *ServedLink) DivideBeforeWrite() bool {
+	q := &l.request
+	q.divided = q.readBytes > MaxSavedRead && q.written == 0
+	return q.divided
+}
+
+// Divided returns the last result of [ServedLink.DivideBeforeWrite] for the request in progress.
+func (l *ServedLink) Divided() bool { return l.request.divided }
+
+// SaveReply saves the reply to a write that has changed the state or published a message, and those
+// that were noted before it. t is the transaction of that write, and the standby waits up to wait
+// for an active. reply is nil if it cannot be saved.
+func (l *ServedLink) SaveReply(t *kv.Txn, index int, reply []byte, wait time.Duration) error {
+	q := &l.request
+	if len(reply) > MaxSavedReply {
+		reply = nil
 	}
 	stamp := q.useStamp()
-	for _, r := range append(q.unsaved, indexedReply{w.Index, w.Reply}) {
-		id := kv.ReplyID{Link: l.Identity.ID, Request: q.number, Index: r.index}
-		if err := t.SaveReply(id, r.reply, stamp, wait+replyMargin); err != nil {
+	save := func(index int, reply []byte) error {
+		id := kv.ReplyID{Link: l.Identity.ID, Request: q.number, Index: index}
+		return t.SaveReply(id, reply, stamp, wait+replyMargin)
+	}
+	for _, r := range q.unsaved {
+		if err := save(r.index, r.reply); err != nil {
 			return err
 		}
 	}
 	if len(q.unsaved) > 0 {
 		t.OnAppend(func(wal.LSN) { q.unsaved = nil })
 	}
-	return nil
+	return save(index, reply)
 }
 
 // SavedReplies computes [Outcome.Replies]. continuous is the result of [EpochChain.Connects].

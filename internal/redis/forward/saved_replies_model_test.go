@@ -55,7 +55,8 @@ type replyModel struct {
 
 // R21: whenever and wherever a standby asks, it repeats no command that was executed, and gets no
 // reply but that of the execution. Unless replies have expired or the epochs are not continuous, it
-// gets all of those and repeats all other commands, so each runs exactly once.
+// gets all of those and repeats all other commands, so each runs exactly once. A read counts as
+// executed once a later write is.
 func TestSavedRepliesModel(t *testing.T) {
 	base, seen := seed.Seed(t), map[string]int{}
 	for run := range testenv.Size(12, 200) {
@@ -245,26 +246,48 @@ func (m *replyModel) advance(client int) {
 
 func (m *replyModel) send(l *ServedLink, number uint64) *modelRequest {
 	q := OutcomeQuery{Link: l.Identity, Number: number, Stamp: wal.LSN(m.applied()), Count: 1 + m.IntN(4)}
-	l.request.begin(Request{Number: q.Number, Stamp: q.Stamp})
+	l.request.begin(Request{Number: q.Number, Stamp: q.Stamp, Commands: q.Count})
 	return &modelRequest{link: l, query: q}
 }
 
+// execute evaluates a read, a write without effect, or a write with one.
 func (m *replyModel) execute(r *modelRequest) {
-	w := ExecutedWrite{Index: len(r.replies), HasEffect: m.IntN(4) > 0}
-	if m.IntN(10) > 0 {
-		w.Reply = fmt.Append(nil, m.Uint64())
+	index, reply := len(r.replies), fmt.Append(nil, m.Uint64())
+	switch kind := m.IntN(20); {
+	case kind < 1:
+		r.link.NoteRead(index, make([]byte, MaxSavedRead+1), true)
+		reply = nil
+	case kind < 2:
+		r.link.NoteRead(index, reply, false)
+		reply = nil
+	case kind < 5:
+		r.link.NoteRead(index, reply, true)
+	case kind < 8:
+		r.link.NoteWrite(index, reply)
+	default:
+		if kind < 9 {
+			reply = nil // it cannot be saved
+		}
+		if !m.write(r, index, reply) {
+			return
+		}
 	}
+	r.replies = append(r.replies, reply)
+}
+
+// write evaluates a write with an effect, and reports whether its record was appended.
+func (m *replyModel) write(r *modelRequest, index int, reply []byte) bool {
 	x := m.evaluator.Begin(m.now)
-	if w.HasEffect && m.IntN(50) == 0 {
+	if m.IntN(50) == 0 {
 		m.must(x.Clear())
 	}
-	m.must(r.link.SaveReply(x, w, modelWait))
-	if w.HasEffect && m.IntN(10) == 0 { // as after a read that has to wait for the disk
+	m.must(r.link.SaveReply(x, index, reply, modelWait))
+	if m.IntN(10) == 0 { // as after a read that has to wait for the disk
 		x.Abort()
-		return
+		return false
 	}
-	r.replies = append(r.replies, w.Reply)
-	m.commit(x, modelRecord{request: r, index: w.Index, keepUntil: m.now.Add(modelWait + replyMargin)})
+	m.commit(x, modelRecord{request: r, index: index, keepUntil: m.now.Add(modelWait + replyMargin)})
+	return true
 }
 
 // check compares the answer to the query for r with the log.

@@ -11,24 +11,26 @@ type batchEntry struct {
 	cmd          *commands.Command // nil: unknown
 	container    *commands.Command // parent of an unknown subcommand
 	args         [][]byte
-	size         int    // total bytes of the arguments
-	from, to     int    // offsets of the reply in the output
-	db           int    // database selected after the command
-	quiet        bool   // the client wants no reply
-	local        bool   // executed without accessing the state
-	effects      bool   // put effects into the log
-	receipt      bool   // is answered with a receipt
-	mayBlock     bool   // may block on a key
-	timedOut     bool   // has blocked, and runs once more to find the stored result of its id
-	restarts     uint8  // discarded executions; see restartCommand
-	requeued     bool   // since the last restart; see RetryWithoutFetch
-	isolated     bool   // forms its own batch; see [longWork.isolateRead]
-	needsActive  bool   // a standby has tried it under its lease
-	memoryDenied bool   // the wait for memory failed; see [sessionMemory]
-	prefetched   bool   // its keys were added to a kv.Miss
-	scriptError  bool   // an error reply is that of the script itself; see blockWrites
-	changesConn  bool   // a failure closes the connection, because its state cannot be restored
-	overdue      bool   // is forwarded once more after its timeout: see prepareBlockingRetry
+	size         int   // total bytes of the arguments
+	from, to     int   // offsets of the reply in the output
+	db           int   // database selected after the command
+	quiet        bool  // the client wants no reply
+	local        bool  // executed without accessing the state
+	effects      bool  // put effects into the log
+	receipt      bool  // is answered with a receipt
+	mayBlock     bool  // may block on a key
+	timedOut     bool  // has blocked, and runs once more to find the stored result of its id
+	restarts     uint8 // discarded executions; see restartCommand
+	requeued     bool  // since the last restart; see RetryWithoutFetch
+	isolated     bool  // forms its own batch; see [longWork.isolateRead]
+	needsActive  bool  // a standby has tried it under its lease
+	memoryDenied bool  // the wait for memory failed; see [sessionMemory]
+	prefetched   bool  // its keys were added to a kv.Miss
+	scriptError  bool  // an error reply is that of the script itself; see blockWrites
+	changesConn  bool  // a failure closes the connection, because its state cannot be restored
+	overdue      bool  // is forwarded once more after its timeout: see prepareBlockingRetry
+	inDoubt      bool  // a PUBLISH that may have been delivered, and is not executed again
+	role         requestRole
 	index        int    // position in its forwarded request
 	id           []byte // ID from an older standby; see executeOnce
 	prepared     any    // see prepareCommands

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/kv/layout"
 	"repld/internal/redis/forward"
 
 	"repld/internal/redis/resp"
@@ -60,7 +61,7 @@ func TestDatabasesAreReported(t *testing.T) {
 
 // An active that supports only database 0 gets no commands for other databases.
 func TestOldActiveKnowsOneDatabase(t *testing.T) {
-	f, _, path := standby(t, 30*time.Second)
+	f, _, path := standbyOfVersion(t, 30*time.Second, layout.PositionVersion)
 	f.set(false, activeOfVersion(t, newFake(t), forward.VersionPlain))
 	const no = "-" + errOldActive
 	p := dial(t, path)

@@ -21,6 +21,7 @@ func (s *Session) runCommand(e *batchEntry) {
 	s.info.SetLastCommand(e.cmd)
 	args, random, restarts := preserveArgs(e.cmd, e.args), s.call.RandState, e.restarts
 	published := len(s.published.messages)
+	isWrite := s.isWrite(e.cmd)
 	s.call.ScriptTime.BeginExecution(int(restarts))
 	s.long.beginCommand(e.cmd)
 	executed := s.processCommand(e)
@@ -48,6 +49,9 @@ func (s *Session) runCommand(e *batchEntry) {
 		s.abortStreamedReply()
 	}
 	e.from, e.to, e.db = from, s.out.Len(), s.call.DB
+	if s.served.SavesReplies() {
+		s.noteForwardedReply(e, isWrite)
+	}
 	s.info.SetDB(e.db)
 	s.recordCommandStats(e, executed, failed)
 }
@@ -192,6 +196,9 @@ func (s *Session) execute(e *batchEntry) {
 	isWrite := s.isWrite(e.cmd)
 	s.memory.beginCommand(e)
 	switch {
+	case e.inDoubt: // publishers expect no delivery guarantee, and some exit on an error
+		e.local = true
+		s.out.Int(0)
 	case e.cmd.Name == "exec":
 		err = s.tx.exec(e)
 	case e.cmd.Has(commands.Sequence) && s.tx.open:

@@ -194,8 +194,9 @@ func (f *forwarder) makeRoom(least, most int) (room int, wanted bool) {
 // answerNeed returns the memory that an answer of size bytes adds to the session's output.
 func (f *forwarder) answerNeed(size int) membudget.Need {
 	n := membudget.Need{Bytes: f.s.out.GrowCost(size), Answer: true}
-	if f.mergesReplies() {
-		n.Bytes += size
+	b := &f.s.batch
+	if f.s.tx.local > 0 || b.find(len(b.entries), (*batchEntry).isQueued) < len(b.entries) {
+		n.Bytes += size // see [forwarder.copiesReply]
 	}
 	return n
 }
@@ -221,17 +222,20 @@ func (f *forwarder) admitAnswer(l *forward.Link, size, end int) bool {
 	return ok
 }
 
-// mergesReplies reports whether the next reply goes through [forwarder.completeTransaction]. Any
-// other is received directly at its place in the output.
-func (f *forwarder) mergesReplies() bool { return f.s.tx.local > 0 }
+// copiesReply reports whether other output comes before the next reply, or is merged with it. Any
+// other reply is received directly at its place in the output.
+func (f *forwarder) copiesReply() bool { return f.s.tx.local > 0 || f.s.batch.peek().isQueued() }
 
-// receiveReply reads the replies that belong to one command, and returns the last. If the answer
+// receiveReply reads the replies that belong to one result, and returns the last. If the answer
 // was not admitted, it returns -OOM in place of a large one.
 func (f *forwarder) receiveReply(l *forward.Link, lengths []uint32, admitted bool) ([]byte, error) {
+	if len(lengths) == 0 {
+		return nil, nil
+	}
 	size := int(lengths[len(lengths)-1])
 	if admitted || size <= neverRefused {
 		var buf []byte
-		if !f.mergesReplies() {
+		if !f.copiesReply() {
 			buf = f.s.out.AvailableBuffer()
 		}
 		return l.ReceiveRepliesInto(buf, lengths, f.s.srv.opts.MaxOutputBytes)

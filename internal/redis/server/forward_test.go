@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
@@ -73,10 +75,16 @@ func dialNoActive() (net.Conn, error) { return nil, errors.New("no active") }
 // standby starts a forwarding server whose Backend refuses writes.
 func standby(t *testing.T, wait time.Duration) (*fakeForwarder, *fakeBackend, string) {
 	t.Helper()
+	return standbyOfVersion(t, wait, kv.LatestVersion)
+}
+
+// standbyOfVersion is like standby, with the given state version.
+func standbyOfVersion(t *testing.T, wait time.Duration, version int) (*fakeForwarder, *fakeBackend, string) {
+	t.Helper()
 	f := &fakeForwarder{changed: make(chan struct{}), open: dialNoActive}
 	b := newFake(t)
 	makeStandby(b)
-	_, path := startServer(t, Options{Backend: b, Forward: f, ForwardWait: wait})
+	_, path := startServer(t, Options{Backend: b, Forward: f, ForwardWait: wait, StateVersion: stateVersion(version)})
 	return f, b, path
 }
 
@@ -204,8 +212,9 @@ func TestForward(t *testing.T) {
 	}
 }
 
-// Commands wait for an active. An unanswered write has an unknown outcome, while an unanswered read
-// or a refused command is sent again. If forward_wait expires, nothing was executed.
+// Commands wait for an active. An unanswered write has an unknown outcome if no active can tell,
+// while an unanswered read or a refused command is sent again. If forward_wait expires before a
+// request is sent, nothing was executed.
 //
 // Faults: P1 (the active dies after it took a forwarded request)
 func TestForwardOutcomes(t *testing.T) {
@@ -256,9 +265,9 @@ func TestForwardOutcomes(t *testing.T) {
 	if !unknown && !(a == "+OK" && b == `"2"`) {
 		t.Errorf("got %s %s", a, b)
 	}
-	// If the link breaks after a request was sent, the outcome is unknown and the connection stays
-	// open.
-	f2, _, path2 := standby(t, 30*time.Second)
+	// If the link breaks after a request was sent, and no active answers the query, the outcome is
+	// unknown and the connection stays open.
+	f2, _, path2 := standby(t, time.Second)
 	f2.set(false, dialDyingActive)
 	r := dial(t, path2)
 	if got := r.do("SET k 3"); got != "-"+unknownWrite {
@@ -296,7 +305,7 @@ func (l *failingLink) Write(b []byte) (int, error) {
 // A request that was not sent completely is retried on another link, and keys watched on the first
 // link count as changed. After any other failure, the active may have received the request (R13).
 func TestForwardNotSent(t *testing.T) {
-	f, _, path := standby(t, 30*time.Second)
+	f, _, path := standbyOfVersion(t, 30*time.Second, layout.PositionVersion5)
 	_, open := activeNode(t)
 	var newest atomic.Pointer[failingLink]
 	f.set(false, func() (net.Conn, error) {
@@ -413,7 +422,7 @@ func TestFinalRefusalBeforeAnyRequest(t *testing.T) {
 // information that remains.
 func TestForwardToAnOldActive(t *testing.T) {
 	for _, version := range []forward.Version{forward.VersionPlain, forward.VersionEpochs, forward.VersionOutcomes} {
-		f, _, path := standby(t, 30*time.Second)
+		f, _, path := standbyOfVersion(t, 30*time.Second, layout.PositionVersion)
 		b := newFake(t)
 		open := activeOfVersion(t, b, version)
 		waited := make(chan wal.LSN, 3)

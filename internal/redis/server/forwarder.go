@@ -70,11 +70,10 @@ func (f *forwarder) run(ctx context.Context) {
 	defer f.endBlocking()
 	for f.inFlight.Load() != nil || s.mayRunNext() {
 		end := len(s.batch.entries)
-		switch {
-		case f.inFlight.Load() != nil: // the client's rights may have changed since
-		case f.runsOnActive(s.batch.peek()):
-			end = f.requestEnd()
-		default:
+		if f.inFlight.Load() == nil { // otherwise the client's rights may have changed since
+			end = f.planRequest()
+		}
+		if end == s.batch.next {
 			f.runLocal(s.batch.advance())
 			continue
 		}
@@ -93,38 +92,13 @@ func (f *forwarder) run(ctx context.Context) {
 // runsOnActive reports whether e is executed by the active, given the session's state before it.
 func (f *forwarder) runsOnActive(e *batchEntry) bool {
 	s := f.s
-	if e.cmd == nil || !s.accepts(e) {
+	if e.cmd == nil || e.inDoubt || !s.accepts(e) {
 		return false
 	}
 	if e.cmd.Name == "exec" {
 		return s.tx.open && !s.tx.dirty && !s.tx.watching && !f.links.WatchLost()
 	}
 	return !s.tx.open && f.needsActive(e.cmd)
-}
-
-// requestEnd returns the end index of the commands, from the next one on, that are forwarded in one
-// request.
-func (f *forwarder) requestEnd() int {
-	s := f.s
-	first := s.batch.peek()
-	saves, publishes := false, false
-	end := len(s.batch.entries)
-	if f.maxCommands > 0 {
-		end = min(end, s.batch.next+f.maxCommands)
-	}
-	return max(s.batch.next+1, s.batch.find(end, func(e *batchEntry) bool {
-		if !f.runsOnActive(e) || e.cmd.Name == "exec" {
-			return true
-		}
-		if e != first && e.size > neverRefused {
-			return true // if the active has no memory for it, the others must not fail too
-		}
-		if s.writeBlock != nil && e.cmd.Has(commands.Write) != first.cmd.Has(commands.Write) {
-			return true // reads are still allowed
-		}
-		saves, publishes = saves || f.needsSavedReply(e), publishes || isUnrecorded(e)
-		return saves && publishes
-	}))
 }
 
 // runLocal executes a command that is not forwarded, because it only concerns the connection, is
@@ -147,7 +121,7 @@ func (f *forwarder) abortExec(e *batchEntry) {
 
 func (f *forwarder) onlyReads(end int) bool {
 	return f.s.batch.find(end, func(e *batchEntry) bool {
-		return e.cmd.Has(commands.Write) || e.cmd.Name == "exec" && f.s.tx.writes
+		return e.cmd.Has(commands.Write) || (e.endsOwnTransaction() && f.s.tx.writes)
 	}) == end
 }
 
@@ -172,31 +146,42 @@ func (f *forwarder) refuseRest(end int, last *resp.Error) {
 // failCommands answers the commands up to end with one error for writes and one for reads.
 func (f *forwarder) failCommands(end int, write, read string) {
 	s := f.s
-	for ; s.batch.next < end; s.batch.advance() {
-		e := s.batch.peek()
+	for s.batch.next < end {
+		e := s.batch.advance()
 		text := read
 		if e.cmd.Has(commands.Write|commands.NoRetry) || e.cmd.Name == "exec" {
 			text = write
 		}
-		f.answer(e, func() {
-			if text == unknownWrite && e.cmd.Has(commands.NoRetry) {
-				// Report no receivers: publishers expect no delivery guarantee, and some exit on an
-				// error.
-				s.out.Int(0)
-				return
-			}
-			s.out.Error(text)
-		})
 		if text == forward.NoMemory && s.isWrite(e.cmd) { // the active has not parsed the request
 			s.reportRefusedWrite(e.cmd, writelimit.Memory.Mark(errors.New(text)))
 		}
-		if e.cmd.Name == "exec" {
+		if f.answerHere(e) {
+			continue
+		}
+		f.answer(e, func() { s.out.Error(text) })
+		if e.endsOwnTransaction() {
 			s.tx.discard()
 		}
 		if e.cmd.Has(commands.Sequence) && (text == unknownRead || text == forward.NoMemory) {
 			f.links.LoseWatch() // a pipelined EXEC must not run without its WATCH
 		}
 	}
+}
+
+// answerHere answers a command of a request that needs no reply from the active, and reports
+// whether e is one.
+func (f *forwarder) answerHere(e *batchEntry) bool {
+	switch {
+	case e.runsHere():
+		f.s.runCommand(e)
+	case !e.isQueued():
+		return false
+	case e.cmd.Name == "multi":
+		f.answer(e, f.s.out.OK)
+	default:
+		f.answer(e, func() { f.s.out.Simple("QUEUED") })
+	}
+	return true
 }
 
 // answer writes the reply to e by calling write, and updates the statistics as
@@ -217,5 +202,6 @@ func (f *forwarder) answer(e *batchEntry, write func()) {
 	if f.wait != nil {
 		s.clock.excludeWait()
 	}
-	s.recordCommandStats(e, e.cmd != nil, failed)
+	executed := e.cmd != nil && (!e.isQueued() || e.cmd.Name == "multi")
+	s.recordCommandStats(e, executed, failed)
 }

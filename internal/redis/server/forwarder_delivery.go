@@ -46,8 +46,8 @@ func (a attempt) cause() any {
 // such a wait may have sent its commands again elsewhere, so none of them runs any more (R25).
 func (a attempt) waitedForActive() bool { return a.link == nil || a.sent }
 
-// forwardCommands forwards the commands up to end, all of which must run on the active, and writes
-// their replies. It returns true if this node has become the active; s.batch.next is then the first
+// forwardCommands forwards the commands up to end, which [forwarder.planRequest] has returned, and
+// writes their replies. It returns true if this node has become the active; s.batch.next is then the first
 // unanswered command. It returns early after a full answer, if much output is pending, or if a
 // blocking command must be sent again.
 func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
@@ -189,10 +189,10 @@ func (f *forwarder) linkFor(ctx context.Context, end int) (*forward.Link, error)
 // try sends one request with some of the commands of d, and releases l. Commands that it leaves
 // unanswered had no effect. ok is false if the active refused or did not answer.
 func (f *forwarder) try(ctx context.Context, l *forward.Link, d *delivery) (refusal *resp.Error, ok bool) {
-	s, first, end := f.s, f.s.batch.next, d.end
+	s, end := f.s, d.end
 	if f.inFlight.Load() != nil {
 		refusal, err := f.roundTrip(ctx, l, end)
-		return refusal, f.endRequest(ctx, l, first, end, refusal, err)
+		return refusal, f.endRequest(ctx, l, end, refusal, err)
 	}
 	if s.writeBlock != nil && !f.onlyReads(end) {
 		f.links.Release()
@@ -200,9 +200,9 @@ func (f *forwarder) try(ctx context.Context, l *forward.Link, d *delivery) (refu
 		s.end.Record(ending.Refused)
 		return nil, true
 	}
-	if text := f.unsupportedByActive(l, &s.batch.entries[first]); text != "" {
+	if text := f.unsupportedByActive(l, s.batch.peek()); text != "" {
 		f.links.Release()
-		f.failCommands(first+1, text, text)
+		f.failCommands(f.nextResult()+1, text, text)
 		return nil, true
 	}
 	if f.resolveLastIDs(ctx, l) != nil {
@@ -215,12 +215,12 @@ func (f *forwarder) try(ctx context.Context, l *forward.Link, d *delivery) (refu
 	}
 	end = s.batch.find(end, func(e *batchEntry) bool { return f.unsupportedByActive(l, e) != "" })
 	refusal, err := f.roundTrip(ctx, l, end)
-	return refusal, f.endRequest(ctx, l, first, end, refusal, err)
+	return refusal, f.endRequest(ctx, l, end, refusal, err)
 }
 
-// endRequest releases l after a request with the commands from first to end, and recovers an answer
-// that was lost. It reports whether the active answered without a refusal.
-func (f *forwarder) endRequest(ctx context.Context, l *forward.Link, first, end int, refusal *resp.Error, err error) bool {
+// endRequest releases l after a request with the commands up to end, and recovers an answer that
+// was lost. It reports whether the active answered without a refusal.
+func (f *forwarder) endRequest(ctx context.Context, l *forward.Link, end int, refusal *resp.Error, err error) bool {
 	switch {
 	case l.SendClosed():
 		f.links.CloseLink()
@@ -231,7 +231,7 @@ func (f *forwarder) endRequest(ctx context.Context, l *forward.Link, first, end 
 	}
 	if err != nil && !errors.Is(err, forward.ErrNotSent) {
 		f.s.presence.Watch()
-		f.recoverAnswer(ctx, l, first, end, err)
+		f.recoverAnswer(ctx, l, end, err)
 	}
 	return err == nil && refusal == nil
 }

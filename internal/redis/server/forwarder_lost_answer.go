@@ -14,10 +14,13 @@ import (
 
 var errNoSavedReply = errors.New("the active has no saved reply")
 
-// savesReplies reports whether the active should save the replies of the commands up to end. Job
-// queues are built from pushes, blocking pops, scripts and transactions, and do not retry after an
-// unknown outcome. Requests with only other writes avoid the cost.
+// savesReplies reports whether the active should save the replies of the commands up to end. Where
+// that is expensive, it does so only for job queues. Those are built from pushes, blocking pops,
+// scripts and transactions, and do not retry after an unknown outcome.
 func (f *forwarder) savesReplies(end int) bool {
+	if f.s.srv.savesAllReplies() {
+		return !f.onlyReads(end)
+	}
 	has := func(match func(*batchEntry) bool) bool { return f.s.batch.find(end, match) < end }
 	return (has(isPush) || has(f.needsSavedReply)) && !has(isUnrecorded)
 }
@@ -25,7 +28,7 @@ func (f *forwarder) savesReplies(end int) bool {
 // needsSavedReply reports whether e is kept out of a request that cannot save its reply. A push is
 // not, because a pipeline that announces each element would then take one commit for each.
 func (f *forwarder) needsSavedReply(e *batchEntry) bool {
-	if e.cmd.Name == "exec" {
+	if e.endsOwnTransaction() {
 		return f.s.tx.writes
 	}
 	return e.cmd.Has(commands.Write) && (e.mayBlock || e.cmd.Group == "scripting")
@@ -43,73 +46,115 @@ func isPush(e *batchEntry) bool {
 // isUnrecorded reports whether e has an effect but no record, so no query can tell if it has run.
 func isUnrecorded(e *batchEntry) bool { return e.cmd.Has(commands.NoRetry) }
 
+// markInDoubt makes sure that a PUBLISH is answered here, and not executed again.
+func (e *batchEntry) markInDoubt() { e.role, e.inDoubt = roleLocal, true }
+
 // hasEffects reports whether e may write, publish or change anything else on the active.
 func (f *forwarder) hasEffects(e *batchEntry) bool {
 	const effects = commands.Write | commands.NoRetry
-	if e.cmd.Name == "exec" {
+	if e.endsOwnTransaction() {
 		return f.s.tx.writes || slices.ContainsFunc(f.s.tx.queued, func(q queuedCommand) bool {
 			return q.cmd.Has(effects) || (!restartable(q.cmd) && !concernsConnection(q.cmd))
 		})
 	}
-	return e.cmd.Has(effects)
+	return e.cmd.Has(effects) && !e.inDoubt
 }
 
 // anyEffects reports whether a command from s.batch.next to end has effects.
 func (f *forwarder) anyEffects(end int) bool { return f.s.batch.find(end, f.hasEffects) < end }
 
-// recoverAnswer is called when the commands from first to end were sent on l, and those from
-// s.batch.next on got no reply. It answers all commands that must not run again. Any remaining
+// recoverAnswer is called when the commands from s.batch.next to end were sent on l, and got no
+// reply. It answers all commands that must not run again, or marks them as in doubt. Any remaining
 // commands had no effect.
-func (f *forwarder) recoverAnswer(ctx context.Context, l *forward.Link, first, end int, cause error) {
+func (f *forwarder) recoverAnswer(ctx context.Context, l *forward.Link, end int, cause error) {
 	s := f.s
 	if !f.anyEffects(end) {
 		return
 	}
-	// The reply to a transaction is that of its last command. It is alone in its request.
-	index := s.batch.next - first + f.wireCommandCount(&s.batch.entries[first]) - 1
-	if q := l.LastRequestQuery(index, end-s.batch.next); q.Number != 0 {
+	skipped := max(f.wireCommandCount(s.batch.peek())-1, 0) // those that the session has queued
+	if q := l.LastRequestQuery(f.requestCommandCount(end) - skipped); q.Number != 0 {
 		ctx, cancel := context.WithTimeout(ctx, s.srv.opts.ForwardWait)
 		defer cancel()
 		o, err := f.links.AwaitOutcome(ctx, q)
 		if err == nil {
-			f.writeSavedReplies(o)
+			f.writeSavedReplies(o, skipped)
+			f.dropMessages(end)
 			return
 		}
 		cause = errors.Join(cause, err)
 	}
 	f.links.GiveUp(l)
-	f.answerUnknown(end, cause)
+	f.dropMessages(end)
+	if f.anyEffects(end) {
+		f.reportUnknown(cause)
+		f.answerUnknown(end)
+	}
 }
 
-// writeSavedReplies answers the commands that an outcome has replies for.
-func (f *forwarder) writeSavedReplies(o forward.Outcome) {
+// dropMessages takes each PUBLISH up to end out of a request whose answer is lost, because it may
+// have been delivered. It then answers the first commands, as far as they need no active.
+func (f *forwarder) dropMessages(end int) {
+	b := &f.s.batch
+	for i := b.next; i < end; i++ {
+		if e := &b.entries[i]; e.role == roleSent && isUnrecorded(e) {
+			e.markInDoubt()
+		}
+	}
+	for b.next < end && b.peek().runsHere() {
+		f.answerHere(b.advance())
+	}
+}
+
+// writeSavedReplies answers the commands that an outcome covers. Its query has left out the first
+// skipped commands on the link.
+func (f *forwarder) writeSavedReplies(o forward.Outcome, skipped int) {
+	s := f.s
 	f.written = 0
-	for rest := o.Replies; len(rest) > 0; {
-		unknown := slices.IndexFunc(rest, func(reply []byte) bool { return len(reply) > 0 })
-		if unknown == 0 {
-			f.s.lastWrite = o.Last
-			f.relayReply(rest[0])
-			rest = rest[1:]
-			continue
+	reported := false
+	for rest := o.Replies; len(rest) > 0; skipped = 0 {
+		last := f.nextResult()
+		n := f.requestCommandCount(last+1) - skipped
+		var reply []byte
+		if 0 < n && n <= len(rest) {
+			reply = rest[n-1]
 		}
-		if unknown < 0 {
-			unknown = len(rest)
+		rest = rest[min(n, len(rest)):]
+		switch e := &s.batch.entries[last]; {
+		case e.runsHere():
+			f.relayReply(nil)
+		case len(reply) > 0:
+			s.lastWrite = o.Last
+			f.relayReply(reply)
+		case isUnrecorded(e):
+			e.markInDoubt()
+			f.relayReply(nil)
+		case e.cmd.Has(commands.Sequence):
+			f.answer(s.batch.advance(), s.out.OK)
+			f.links.LoseWatch() // as if the link had failed just after this reply
+		default:
+			if !reported {
+				f.reportUnknown(errNoSavedReply)
+			}
+			reported = true
+			f.answerUnknown(last + 1)
 		}
-		f.answerUnknown(f.s.batch.next+unknown, errNoSavedReply)
-		rest = rest[unknown:]
 	}
 	if len(o.Replies) > 0 {
 		f.awaitOwnInvalidations(o.Last.LSN)
 	}
 }
 
-// answerUnknown answers the commands up to end, whose outcome cannot be determined (R13). For a
-// blocking command it closes the connection instead; see [blocker.finish].
-func (f *forwarder) answerUnknown(end int, why error) {
+// reportUnknown counts and logs a request whose outcome cannot be determined.
+func (f *forwarder) reportUnknown(why error) {
+	f.s.srv.stats.Unknown.Add(1)
+	f.s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", f.s.info.ID, "error", why)
+}
+
+// answerUnknown answers the commands up to end of such a request (R13). For a blocking command it
+// closes the connection instead; see [blocker.finish].
+func (f *forwarder) answerUnknown(end int) {
 	s := f.s
 	s.lastWrite = forward.LastWritePos{LSN: unknownLSN}
-	s.srv.stats.Unknown.Add(1)
-	s.srv.opts.Logger.Warn("forwarded write outcome unknown", "client", s.info.ID, "error", why)
 	if s.batch.mayBlockOnKey() {
 		s.batch.seek(end)
 		s.end.Record(ending.Unanswered)

@@ -117,24 +117,20 @@ func (f *forwarder) queueOnLoop() {
 // their replies here.
 func (f *forwarder) isSimpleRequest() bool {
 	s := f.s
-	first := &s.batch.entries[0]
 	switch {
 	case s.batch.blocking, s.writeBlock != nil, s.tracker.subscriber != nil, s.srv.active.Active():
 		return false
-	case s.tx.open: // only EXEC runs on the active
-		return len(s.batch.entries) == 1 && s.tx.local == 0 && f.runsOnActive(first) &&
-			s.out.Len()+s.tx.bytes <= maxLoopRequest
 	case s.batch.mayTakeFromKey(): // no earlier reply may wait with it
-		return s.out.Len() == 0 && first.size <= maxLoopRequest && f.runsOnActive(first)
+		return s.out.Len() == 0 && s.batch.peek().size <= maxLoopRequest && f.planRequest() == 1
 	}
-	size := s.out.Len() // earlier replies wait for the answer, and must not delay reading it
+	size := s.out.Len() + s.tx.bytes // earlier replies wait for the answer, and must not delay reading it
 	for i := range s.batch.entries {
 		e := &s.batch.entries[i]
-		if size += e.size; !f.runsOnActive(e) || e.mayBlock || e.cmd.IsWait() || e.cmd.Has(commands.Unbatched) {
+		if size += e.size; e.cmd == nil || e.mayBlock || e.cmd.IsWait() || e.cmd.Has(commands.Unbatched) {
 			return false
 		}
 	}
-	return size <= maxLoopRequest && (len(s.batch.entries) == 1 || f.requestEnd() == len(s.batch.entries))
+	return size <= maxLoopRequest && s.tx.local == 0 && f.planRequest() == len(s.batch.entries)
 }
 
 // tryRelay completes the batch of [forwarder.trySend] if all of its replies have arrived.
@@ -143,7 +139,7 @@ func (f *forwarder) tryRelay() {
 	if end := len(s.batch.entries); l.HasFullAnswer(f.requestCommandCount(end)) {
 		f.inFlight.Store(nil)
 		refusal, err := f.receive(l, end)
-		f.endRequest(context.Background(), l, 0, end, refusal, err)
+		f.endRequest(context.Background(), l, end, refusal, err)
 		f.request.end()
 		s.finishBatch()
 		f.endBlocking()

@@ -53,8 +53,8 @@ func (l *loopForwarding) sendFromLoop(args ...string) {
 // R13, R21: a request whose stream fails is never repeated.
 func TestLoopRequestLosesItsAnswer(t *testing.T) {
 	for want, command := range map[string][]string{
-		"-" + unknownWrite: {"INCR", "n"},
-		":1":               {"EVAL", "return redis.call('INCR', KEYS[1])", "1", "n"},
+		":1":  {"INCR", "n"},
+		"+OK": {"EVAL", "return redis.call('SET', KEYS[1], 1)", "1", "n"},
 	} {
 		l := newLoopForwarding(t)
 		release := l.backend.holdResults(t)

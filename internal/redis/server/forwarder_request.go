@@ -84,7 +84,7 @@ func (f *forwarder) receive(l *forward.Link, end int) (refusal *resp.Error, err 
 	}()
 	lengths := head.Lengths
 	for s.batch.next < end {
-		n := f.wireCommandCount(s.batch.peek())
+		n := f.requestCommandCount(f.nextResult() + 1)
 		if n > len(lengths) {
 			break
 		}
@@ -135,7 +135,10 @@ func (f *forwarder) appendCommands(b []byte, end int) []byte {
 	s := f.s
 	for i := s.batch.next; i < end; i++ {
 		e := &s.batch.entries[i]
-		if e.cmd.Name == "exec" {
+		if e.role == roleLocal {
+			continue
+		}
+		if e.endsOwnTransaction() {
 			b = forward.AppendCommand(b, [][]byte{[]byte("MULTI")})
 			for _, q := range s.tx.queued {
 				if !concernsConnection(q.cmd) {
@@ -148,34 +151,23 @@ func (f *forwarder) appendCommands(b []byte, end int) []byte {
 	return b
 }
 
-// requestCommandCount returns the number of commands in a request from s.batch.next to end.
-func (f *forwarder) requestCommandCount(end int) (n int) {
-	for i := f.s.batch.next; i < end; i++ {
-		n += f.wireCommandCount(&f.s.batch.entries[i])
-	}
-	return n
-}
-
-// wireCommandCount returns the number of commands that are sent over the link for e.
-func (f *forwarder) wireCommandCount(e *batchEntry) int {
-	if e.cmd.Name == "exec" {
-		return len(f.s.tx.queued) - f.s.tx.local + 2
-	}
-	return 1
-}
-
-// relayReply answers the next command with the active's reply.
+// relayReply answers the commands up to [forwarder.nextResult], to which the active has given reply.
 func (f *forwarder) relayReply(reply []byte) {
 	s := f.s
+	for s.batch.peek().isQueued() {
+		f.answerHere(s.batch.advance())
+	}
 	e := s.batch.peek()
 	if f.waitWasCutShort(e, reply) {
 		f.tried = true
 		f.answerIfInterrupted()
 		return
 	}
-	s.batch.advance()
+	if f.answerHere(s.batch.advance()) {
+		return
+	}
 	f.countForwardedRead(e)
-	if e.cmd.Name == "exec" {
+	if e.endsOwnTransaction() {
 		f.relayExecReply(e, reply)
 		return
 	}
@@ -317,7 +309,7 @@ func (f *forwarder) trackKeys(end int) {
 		if cmd != nil && (readsKeys(cmd) || cmd.RunsScript()) {
 			s.tracker.trackReads(cmd, args, lagged)
 		}
-		if e.cmd.Name == "exec" {
+		if e.endsOwnTransaction() {
 			for _, q := range s.tx.queued {
 				if readsKeys(q.cmd) || q.runsScript() {
 					s.tracker.trackReads(q.cmd, q.args, lagged)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"repld/internal/base/unixsocket"
+	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/test/support/respclient"
 	"repld/test/support/testenv"
@@ -22,6 +23,9 @@ func startServer(t testing.TB, o Options) (*Server, string) {
 	t.Helper()
 	if f, ok := o.Backend.(*fakeBackend); ok {
 		o.Modules = f.store.Modules
+	}
+	if o.StateVersion == nil {
+		o.StateVersion = stateVersion(kv.LatestVersion)
 	}
 	s, err := New(o)
 	if err != nil {
@@ -121,6 +125,8 @@ func (p *peer) expectClosed() {
 		p.t.Fatalf("got byte %q and error %v, want the connection closed", b, err)
 	}
 }
+
+func stateVersion(v int) func() int { return func() int { return v } }
 
 func encode(args ...string) string { return respclient.Encode(args...) }
 

@@ -39,6 +39,7 @@ type killModel struct {
 	backend *stallingBackend
 	client  net.Conn
 	kill    string
+	starts  atomic.Int64 // of the standby
 	stream  atomic.Pointer[forward.Mux]
 	near    net.Conn   // the standby's end of stream
 	far     []net.Conn // the active's ends of all streams
@@ -58,8 +59,14 @@ func newKillModel(t *testing.T) *killModel {
 	return m
 }
 
-func (m *killModel) Open(context.Context) (net.Conn, forward.Version, error) {
-	if m.unreachable.Load() {
+// standbyProcess is the [forward.Forwarder] of one start of the standby.
+type standbyProcess struct {
+	*killModel
+	start int64
+}
+
+func (m standbyProcess) Open(context.Context) (net.Conn, forward.Version, error) {
+	if m.unreachable.Load() || m.start != m.starts.Load() {
 		return nil, 0, net.ErrClosed
 	}
 	c, err := m.stream.Load().Open()
@@ -67,8 +74,9 @@ func (m *killModel) Open(context.Context) (net.Conn, forward.Version, error) {
 }
 
 func (m *killModel) startStandby() {
+	process := standbyProcess{m, m.starts.Add(1)}
 	m.reconnect()
-	m.standby = newUnlistenedServer(m.t, Options{Backend: m.backend.fakeBackend, Forward: m})
+	m.standby = newUnlistenedServer(m.t, Options{Backend: m.backend.fakeBackend, Forward: process})
 }
 
 // reconnect replaces the stream. The active does not notice the end of the former one.

@@ -8,9 +8,7 @@ import (
 	"net"
 	"time"
 
-	"repld/internal/kv"
 	"repld/internal/redis/backend"
-	"repld/internal/redis/commands"
 	"repld/internal/redis/conn"
 	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
@@ -318,7 +316,7 @@ func (h *linkHandler) answerIsFull() bool {
 	case h.s.memory.wanted != nil:
 		limit = 0 // links must not hold replies while they wait for each other's memory
 	}
-	return h.s.out.Len() > limit && !h.s.tx.open
+	return (h.s.out.Len() > limit || h.link.Divided()) && !h.s.tx.open
 }
 
 // cutReadsIfFull ends a batch of reads after the command that has filled the answer. A standby
@@ -388,23 +386,4 @@ func (h *linkHandler) answer() error {
 		return io.EOF // close the link, so that the rest of the request is not executed
 	}
 	return err
-}
-
-// recordForwarded completes the record of a forwarded command, whose reply is given. It saves the
-// reply if the request wants that.
-func (sub *submission) recordForwarded(t *kv.Txn, reply []byte, published bool) error {
-	l, e := sub.s.served, sub.current
-	l.NoteRecord(t)
-	blocked := len(reply) == 0
-	if !l.SavesReplies() || blocked || !e.cmd.Has(commands.Write) && e.cmd.Name != "exec" {
-		return nil
-	}
-	if e.receipt {
-		reply = nil // a receipt is only known after the commit
-	}
-	w := forward.ExecutedWrite{Index: e.index, Reply: reply, HasEffect: t.Changed() || published}
-	if w.HasEffect {
-		sub.s.memory.chargeSavedReply(len(reply))
-	}
-	return l.SaveReply(t, w, sub.s.srv.opts.ForwardWait)
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/kv/layout"
 	"repld/internal/redis/forward"
 )
 
@@ -60,7 +61,7 @@ func TestLostAnswerIsNoRefusal(t *testing.T) {
 // R13: a transaction that may have been executed is not sent again to an active of the previous
 // release, which has no ID for it.
 func TestLostAnswerAndAnOldActive(t *testing.T) {
-	f, _, path := standby(t, 30*time.Second)
+	f, _, path := standbyOfVersion(t, 30*time.Second, layout.PositionVersion)
 	b, open := activeNode(t)
 	f.set(false, loseFirstAnswer(open, activeOfVersion(t, b, forward.VersionEpochs), 0))
 	expect(t, dial(t, path).pipeline("MULTI", "INCR n", "EXEC", "GET n"), "+OK", "+QUEUED", "-"+unknownWrite, `"1"`)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/forward"
 	"repld/wal"
@@ -48,9 +49,15 @@ type forwardingPair struct {
 // newForwardingPair starts both; o are the standby's options.
 func newForwardingPair(t *testing.T, o Options) *forwardingPair {
 	t.Helper()
+	return newForwardingPairOf(t, Options{}, o)
+}
+
+func newForwardingPairOf(t *testing.T, active, o Options) *forwardingPair {
+	t.Helper()
 	p := &forwardingPair{state: newFake(t)}
+	active.Backend = p.state
 	var path string
-	p.active, path = startServer(t, Options{Backend: p.state})
+	p.active, path = startServer(t, active)
 	p.direct, p.open = dial(t, path), linksTo(t, p.active, forward.VersionOutcomes)
 	p.forwarder = &fakeForwarder{changed: make(chan struct{}), open: p.open}
 	own := newFake(t)
@@ -60,6 +67,9 @@ func newForwardingPair(t *testing.T, o Options) *forwardingPair {
 	p.client = dial(t, path)
 	return p
 }
+
+// beforeReplySlots are the options of a standby that has replies saved only for job queues.
+var beforeReplySlots = Options{StateVersion: stateVersion(layout.PositionVersion5)}
 
 // failFirstRequest makes the first link a faultyLink.
 func (p *forwardingPair) failFirstRequest(fault func(active net.Conn, request []byte)) {
@@ -105,7 +115,7 @@ func TestLostAnswerKeepsOrder(t *testing.T) {
 	p.direct.do(viaScript("DEL k")) // the first run stores the script, which is an effect
 	p.failFirstRequest(deliver)
 	expect(t, p.client.pipeline(viaScript("DEL k"), "GET k", viaScript("INCR k"), "INCR k", "GET k"),
-		":0", "-"+unknownRead, ":1", ":2", `"2"`)
+		":0", "nil", ":1", ":2", `"2"`)
 	expect(t, p.direct.pipeline("GET k"), `"2"`)
 }
 
@@ -117,7 +127,7 @@ func TestLostPushAddsJobOnce(t *testing.T) {
 			"LPUSH q ": "LLEN q", "RPUSH q ": "LLEN q", "ZADD q 1 ": "ZCARD q", "XADD q * f ": "XLEN q",
 		} {
 			for _, size := range []int{1, 2_000_000} {
-				p := newForwardingPair(t, Options{})
+				p := newForwardingPair(t, beforeReplySlots)
 				p.failFirstRequest(fault)
 				replies := p.client.pipeline("SADD queues q", push+strings.Repeat("j", size))
 				if got := p.direct.do(count); got != ":1" || strings.HasPrefix(replies[1], "-") {
@@ -128,13 +138,17 @@ func TestLostPushAddsJobOnce(t *testing.T) {
 	}
 }
 
-// R21: pushes and their messages travel in one request, which is not sent again.
+// R21: pushes and their messages travel in one request. Before state version 6, that saves no reply.
 func TestLostAnswerToAnnouncedPushes(t *testing.T) {
-	p := newForwardingPair(t, Options{})
-	p.failFirstRequest(deliver)
-	expect(t, p.client.pipeline("RPUSH q 1", "PUBLISH c 1", "RPUSH q 2", "PUBLISH c 2"),
-		"-"+unknownWrite, ":0", "-"+unknownWrite, ":0")
-	expect(t, p.direct.pipeline("LRANGE q 0 -1"), `["1" "2"]`)
+	for version, want := range map[int][]string{
+		layout.PositionVersion5: {"-" + unknownWrite, ":0", "-" + unknownWrite, ":0"},
+		layout.PositionVersion6: {":1", ":0", ":2", ":0"},
+	} {
+		p := newForwardingPair(t, Options{StateVersion: stateVersion(version)})
+		p.failFirstRequest(deliver)
+		expect(t, p.client.pipeline("RPUSH q 1", "PUBLISH c 1", "RPUSH q 2", "PUBLISH c 2"), want...)
+		expect(t, p.direct.pipeline("LRANGE q 0 -1"), `["1" "2"]`)
+	}
 }
 
 // R21: a WATCH that was lost with its link aborts the transaction that is pipelined after it.
@@ -142,7 +156,12 @@ func TestLostAnswerToWatch(t *testing.T) {
 	p := newForwardingPair(t, Options{})
 	p.failFirstRequest(deliver)
 	expect(t, p.client.pipeline("WATCH k", viaScript("INCR k"), "MULTI", "INCR k", "EXEC"),
-		"-"+unknownRead, ":1", "+OK", "+QUEUED", "nil")
+		"+OK", ":1", "+OK", "+QUEUED", "nil")
+
+	p = newForwardingPair(t, beforeReplySlots)
+	p.failFirstRequest(deliver)
+	expect(t, p.client.pipeline("WATCH k", "INCR k", "MULTI", "INCR k", "EXEC"),
+		"-"+unknownRead, "-"+unknownWrite, "+OK", "+QUEUED", "nil")
 }
 
 // R13: a transaction with WATCH that was committed is not reported as aborted.
@@ -207,7 +226,7 @@ func TestLostAnswerPublishesOnce(t *testing.T) {
 	p.direct.do(viaScript("DEL k"))
 	p.direct.do("SUBSCRIBE c")
 	p.failFirstRequest(deliver)
-	expect(t, p.client.pipeline(viaScript("PUBLISH c 1"), "PUBLISH c 2", "PUBLISH c 3"), ":1", ":1", ":1")
+	expect(t, p.client.pipeline(viaScript("PUBLISH c 1"), "PUBLISH c 2", "PUBLISH c 3"), ":1", ":0", ":0")
 	for _, m := range []string{"1", "2", "3"} {
 		expect(t, []string{p.direct.reply()}, `["message" "c" "`+m+`"]`)
 	}
@@ -219,7 +238,7 @@ func TestLateRequestIsFenced(t *testing.T) {
 		"SET k old":            "-" + unknownWrite,
 		viaScript("SET k old"): "+OK",
 	} {
-		p := newForwardingPair(t, Options{})
+		p := newForwardingPair(t, beforeReplySlots)
 		late := make(chan func(), 1)
 		p.failFirstRequest(func(active net.Conn, request []byte) {
 			late <- func() { deliver(active, request) }

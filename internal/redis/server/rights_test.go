@@ -34,7 +34,7 @@ func TestForwardedScriptObeysACL(t *testing.T) {
 
 // R21: a restricted user's scripts are not forwarded to an active that cannot check them.
 func TestRestrictedScriptAndOldActive(t *testing.T) {
-	p := newForwardingPair(t, Options{ACL: readACL(t, shopAndRoot)})
+	p := newForwardingPair(t, Options{ACL: readACL(t, shopAndRoot), StateVersion: beforeReplySlots.StateVersion})
 	p.forwarder.set(false, linksTo(t, p.active, forward.VersionEpochs))
 	script, refused := viaScript("INCR cart:1"), "-"+errUncheckedScript
 	expect(t, p.client.pipeline("AUTH shop s", "INCR cart:1", script, "INCR cart:1"),

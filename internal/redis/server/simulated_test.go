@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/internal/base/membudget"
+	"repld/internal/kv"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/forward"
 	"repld/test/support/bubble"
@@ -61,6 +62,7 @@ func newSimulatedPairWith(t *testing.T, o pairOptions) *simulatedPair {
 
 func newUnlistenedServer(t *testing.T, o Options) *Server {
 	o.ForwardWait = simulatedWait
+	o.StateVersion = stateVersion(kv.LatestVersion)
 	s, err := New(o)
 	if err != nil {
 		t.Fatal(err)

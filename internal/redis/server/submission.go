@@ -33,6 +33,7 @@ type submission struct {
 	db            int  // database selected before the batch
 	inFlight      bool // it has begun, and is not settled, held or abandoned
 	evaluated     bool // evaluate has run
+	savedMessages bool // a saved reply reports a message as sent
 	epoch         wal.Epoch
 	recordedBytes int              // total size of the records
 	seq           backend.Sequence // set while the sequencer lock is held
@@ -105,7 +106,7 @@ func (sub *submission) start(ctx context.Context) {
 	sub.result.arrived.Store(false)
 	s.reads.misses.recordWrite()
 	sub.base, sub.db = s.out.Len(), s.call.DB
-	sub.evaluated, sub.recordedBytes = false, 0
+	sub.evaluated, sub.savedMessages, sub.recordedBytes = false, false, 0
 	if s.tx.unbatched || s.call.prefetchStatus {
 		s.call.groupStatus() // must not be fetched under the sequencer lock
 	}
@@ -181,6 +182,10 @@ func (sub *submission) evaluate(seq backend.Sequence) error {
 	}()
 	s.clock.read()
 	for sub.panicked == nil && s.mayRunNext() {
+		if s.answersBefore(s.batch.peek()) {
+			s.batch.deferRest()
+			break
+		}
 		s.runCommand(s.batch.advance())
 		if sub.recordedBytes > recordBytes || s.out.Len()-sub.base > replyBytes || s.long.batchIsLong() {
 			// The Backend checks capacity between batches, and replies are held until the whole
