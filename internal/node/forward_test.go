@@ -12,8 +12,8 @@ import (
 	"repld/test/support/bubble"
 )
 
-// A command in flight to an unresponsive active is answered with an unknown outcome as soon as
-// another node accepts writes (R12, R13).
+// A command in flight to an unresponsive active stops waiting for it as soon as another node
+// accepts writes (R12, R13).
 //
 // Faults: W1 (the active is isolated silently: forwarded commands in flight)
 func TestForwardedCommandsLeaveASilentActive(t *testing.T) {

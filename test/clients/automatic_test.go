@@ -190,7 +190,7 @@ func TestClientFollowsAutomatic(t *testing.T) {
 }
 
 // TestForwardAutomatic checks that a client on a standby's socket keeps its connection across an
-// automatic failover, with at most one unknown outcome, and sees no error during a switchover.
+// automatic failover and a switchover, and sees no error.
 // Package client also works with only such a socket.
 //
 // Faults: P1 (SIGKILL of the active under forwarded writes with automatic failover)
@@ -210,20 +210,14 @@ func TestForwardAutomatic(t *testing.T) {
 	}
 	defer cl.Close()
 	ctx := context.Background()
-	var acked, unknown, last int64
+	var acked int64
 	byID := int64(0)
 	writes := func(n int64, during string) {
 		t.Helper()
 		for end := acked + n; acked < end; {
 			got, err := conn.Incr(ctx, "n").Result()
-			switch {
-			case err == nil && got > last:
-				acked++
-				last = got
-			case err != nil && len(err.Error()) > 7 && err.Error()[:7] == "UNKNOWN":
-				unknown++
-			default:
-				t.Fatalf("%s: answered %d (%v) after %d", during, got, err, last)
+			if acked++; err != nil || got != acked {
+				t.Fatalf("%s: increment %d was answered %d (%v)", during, acked, got, err)
 			}
 			byID++
 			if v, err := cl.Do(ctx, client.NewID(), "INCR", "id"); err != nil || v != byID {
@@ -235,7 +229,6 @@ func TestForwardAutomatic(t *testing.T) {
 	active.Kill()
 	writes(20, "after a kill")
 	next, _ := c.WaitActive(s.Epoch, limit, active.Name)
-	before := unknown
 	active.Start()
 	active.WaitCaughtUp(next, limit)
 	done := make(chan struct{})
@@ -246,12 +239,7 @@ func TestForwardAutomatic(t *testing.T) {
 	writes(50, "during a switchover")
 	<-done
 	writes(20, "after a switchover")
-	if _, last := c.WaitActive(0, limit); last.Epoch > s.Epoch+2 {
-		t.Logf("the machine is so busy that there were other failovers too: epoch %d after %d", last.Epoch, s.Epoch)
-	} else if before > 1 || unknown != before {
-		t.Errorf("%d unknown outcomes over a kill, %d over a switchover", before, unknown-before)
-	}
-	if n, err := conn.Get(ctx, "n").Int64(); err != nil || n < acked || n > acked+unknown {
-		t.Errorf("the counter is %d (%v) after %d answered and %d unknown increments", n, err, acked, unknown)
+	if n, err := conn.Get(ctx, "n").Int64(); err != nil || n != acked {
+		t.Errorf("the counter is %d (%v) after %d increments", n, err, acked)
 	}
 }

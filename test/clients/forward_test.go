@@ -4,9 +4,7 @@ package clients
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -163,8 +161,7 @@ func TestForwardSwitchover(t *testing.T) {
 }
 
 // TestForwardKill checks that a client on a standby's socket keeps its connection when the active
-// is killed, gets -UNKNOWN only for in-flight writes, and continues on the next active. No acked
-// write is lost, and no write with a known outcome is duplicated.
+// is killed, and that each of its writes runs once, also if an operator promotes the successor.
 //
 // Faults: P1 (SIGKILL of the active under forwarded writes)
 func TestForwardKill(t *testing.T) {
@@ -177,7 +174,7 @@ func TestForwardKill(t *testing.T) {
 	ctx := context.Background()
 	stop, done := make(chan struct{}), make(chan struct{})
 	var mu sync.Mutex
-	var acked, unknown, last int64
+	var acked int64
 	var failed error
 	go func() {
 		defer close(done)
@@ -189,17 +186,8 @@ func TestForwardKill(t *testing.T) {
 			}
 			n, err := conn.Incr(ctx, "n").Result()
 			mu.Lock()
-			var reply redis.Error
-			switch {
-			case err == nil && n <= last:
-				failed = fmt.Errorf("answered %d after %d", n, last)
-			case err == nil:
-				acked++
-				last = n
-			case errors.As(err, &reply) && strings.HasPrefix(err.Error(), "UNKNOWN"):
-				unknown++
-			default:
-				failed = err
+			if acked++; err != nil || n != acked {
+				failed = fmt.Errorf("increment %d was answered %d (%v)", acked, n, err)
 			}
 			bad := failed != nil
 			mu.Unlock()
@@ -232,13 +220,9 @@ func TestForwardKill(t *testing.T) {
 	close(stop)
 	<-done
 	n, err := b.Redis().Get(ctx, "n").Int64()
-	if err != nil || n < acked || n > acked+unknown {
-		t.Errorf("the counter is %d (%v) after %d answered and %d unknown increments", n, err, acked, unknown)
+	if err != nil || failed != nil || n != acked {
+		t.Errorf("the counter is %d (%v) after %d increments: %v", n, err, acked, failed)
 	}
-	if unknown > 1 {
-		t.Errorf("%d increments were unknown, one was in flight", unknown)
-	}
-	t.Logf("%d answered, %d unknown", acked, unknown)
 }
 
 // TestForwardTransactions checks transactions that span a switchover. The new active executes all

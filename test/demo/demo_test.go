@@ -37,7 +37,7 @@ const (
 	exitDegraded = 3
 )
 
-// demo is a cluster with manual failover, and the steps that its two demonstrations share.
+// demo is a cluster of three nodes, and the steps that its two demonstrations share.
 type demo struct {
 	timeline
 	t       *testing.T
@@ -50,23 +50,18 @@ type demo struct {
 	epoch   wal.Epoch          // of the latest promotion
 }
 
-// begin starts three empty nodes and promotes a. Node c applies writes after the given delay.
-func begin(t *testing.T, delay time.Duration) *demo {
+// begin starts three empty nodes with the settings of spec. Node c applies writes after the delay.
+func begin(t *testing.T, delay time.Duration, spec cluster.Spec) *demo {
 	testenv.OptIn(t, "DEMO", "run the demonstration, as make demo and make demo-timetravel do")
 	d := &demo{t: t, timeline: timeline{time.Now()}}
-	title("Three nodes: a and b apply writes immediately; c is a delayed standby that applies them %s later", delay)
-	d.cluster = cluster.Processes(t, cluster.Spec{
-		Name:    "demo",
-		Nodes:   append(cluster.Hot("a", "b"), cluster.NodeSpec{Name: "c", Delay: delay}),
-		K:       1,
-		Segment: 64 << 20, // the default of repld
-	})
+	title("Three nodes: a and b apply writes immediately; c is a lagged standby that applies them %s later", delay)
+	spec.Name = "demo"
+	spec.Nodes = append(cluster.Hot("a", "b"), cluster.NodeSpec{Name: "c", Delay: delay})
+	spec.K = 1
+	spec.Segment = 64 << 20 // the default of repld
+	d.cluster = cluster.Processes(t, spec)
 	d.nodes = d.cluster.Nodes()
 	d.a, d.b, d.c = d.nodes[0], d.nodes[1], d.nodes[2]
-	d.say("all nodes started; none is active yet, because this demo uses manual promotion")
-	_, took := d.promote(d.a, "--reason", "first start")
-	d.say("replctl promote a: took %d ms", took.Milliseconds())
-	d.showStatus(d.a)
 	return d
 }
 

@@ -3,162 +3,142 @@
 package demo
 
 import (
+	"bufio"
 	"fmt"
-	"os"
-	"path/filepath"
+	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-	"github.com/redis/go-redis/v9"
-
-	"repld/failover"
 	"repld/test/support/cluster"
 	"repld/test/support/cluster/harness"
-	"repld/wal"
 )
+
+// suspectAfter is twice the default of heartbeat.suspect, because the nodes and their clients share
+// one machine.
+const suspectAfter = time.Second
+
+// failoverDemo follows the roles of the two nodes that can be the active.
+type failoverDemo struct {
+	*demo
+	active, standby *cluster.Node
+	errors          int // of the clients on a surviving node
+}
 
 // TestFailoverDemo is make demo.
 func TestFailoverDemo(t *testing.T) {
-	d := begin(t, 3*time.Second)
-	title("%d clients write through a's unix socket; a write is acknowledged when a and one standby have it on disk",
-		writerCount)
-	d.startWriters(d.a)
-	d.showProgress(4)
-	d.showStatus(d.a)
-	took := d.killActive()
-	d.restartOldActive()
-	d.resumeOldActive(d.freezeActive())
+	d := &failoverDemo{demo: begin(t, 3*time.Second, cluster.Spec{
+		Automatic: true, Token: "{store: raft}", Suspect: suspectAfter, Failover: "  backoff: 0s\n",
+		Forward: true, Sentinel: true,
+	})}
+	d.awaitActive()
+	d.say("%s was elected as the active", d.active.Name)
+	d.awaitStandbys()
+
+	title("The active crashes: SIGKILL under load")
+	pause := d.failOver(d.active.Kill, "was killed")
+	d.must(d.standby.TryStart())
+	d.awaitRejoin(d.standby)
+	d.awaitStandbys()
+
+	title("The active freezes: SIGSTOP under load, like a stalled machine")
+	d.failOver(d.active.Pause, "is frozen")
+	d.resumeOldActive()
+
 	acked := d.checkNoLoss()
 	d.verifyCopies()
-	fmt.Printf("\ndemo: acked=%d lost=0 fenced=ok verify=ok promote_ms=%d\n", acked, took.Milliseconds())
+	fmt.Printf("\ndemo: acked=%d lost=0 fenced=ok verify=ok promote_ms=%d errors=%d\n",
+		acked, pause.Milliseconds(), d.errors)
 }
 
-// killActive kills a under load, and returns how long the promotion of b took.
-func (d *demo) killActive() time.Duration {
-	title("The active crashes: SIGKILL under load")
-	acked, died := d.writers.Acked(), time.Now()
-	d.a.Kill()
-	d.say("a was killed after %d acknowledged writes; promoting b", acked)
-	_, took := d.promote(d.b, "--reason", "a was killed")
-	d.writers.Move(d.b)
-	d.say("replctl promote b: took %d ms; write downtime from the crash until b acknowledged a write: %d ms",
-		took.Milliseconds(), d.awaitFirstAck().Sub(died).Milliseconds())
-	d.showProgress(3)
-	return took
-}
-
-// restartOldActive restarts a, which must learn the new epoch, reject writes and become a standby.
-func (d *demo) restartOldActive() {
-	title("The old active restarts")
-	old := d.epochOnDisk(d.a)
-	if old >= d.epoch {
-		d.t.Fatalf("a's epoch on disk is %d, b was promoted to %d", old, d.epoch)
+// awaitActive waits for an active in a new epoch, other than the given nodes.
+func (d *failoverDemo) awaitActive(not ...string) {
+	active, status := d.cluster.WaitActive(d.epoch, waitLimit, not...)
+	d.epoch = status.Epoch
+	if d.active, d.standby = d.a, d.b; active == d.b {
+		d.active, d.standby = d.b, d.a
 	}
-	d.say("a still has epoch %d on disk, and the cluster is at epoch %d; restarting a", old, d.epoch)
-	d.must(d.a.TryStart())
-	d.say("a write to a is refused: -%v", d.awaitReadOnly(d.a))
-	d.awaitRejoin(d.a)
+}
+
+// awaitStandbys waits until the standby could take over.
+func (d *failoverDemo) awaitStandbys() {
+	d.replctl(d.active, "wait", "--nodes", "--timeout", waitLimit.String())
+}
+
+// failOver makes the active fail while clients write through the standby, and returns their longest
+// wait. Earlier clients stay on the active.
+func (d *failoverDemo) failOver(fail func(), what string) time.Duration {
+	d.startWriters(d.standby)
+	d.say("%d plain clients without retries write through the socket of %s, a standby",
+		writerCount, d.standby.Name)
 	d.showProgress(2)
-}
-
-// epochOnDisk reads the epoch of a stopped node. It opens a copy of the epoch file, because opening
-// the original could repair it.
-func (d *demo) epochOnDisk(n *cluster.Node) wal.Epoch {
-	text, err := os.ReadFile(filepath.Join(n.Dir, "groups", "default", "epoch"))
-	d.must(err)
-	dir := d.t.TempDir()
-	d.must(os.WriteFile(filepath.Join(dir, "epoch"), text, 0o600))
-	slots, _, err := failover.OpenSlots(failover.StateFileOptions{FS: vfs.Default, Dir: dir})
-	d.must(err)
-	defer slots.Close()
-	return slots.State().Epoch()
-}
-
-// awaitReadOnly writes to n until the reply is -READONLY, and returns that. No write may succeed.
-func (d *demo) awaitReadOnly(n *cluster.Node) (refusal error) {
-	cluster.Until(d.t, waitLimit, func() error {
-		refusal = n.Redis().Set(d.t.Context(), "fence:"+n.Name, "must not be written", 0).Err()
-		if refusal == nil {
-			d.t.Fatalf("%s took a write although its epoch is over (R2)", n.Name)
-		}
-		if redis.HasErrorPrefix(refusal, "READONLY") {
-			return nil
-		}
-		return refusal
-	})
-	return refusal
-}
-
-// freezeActive stops b without killing it and promotes a, so b does not know that it was replaced.
-// It returns the clients that stay connected to b.
-func (d *demo) freezeActive() (waiting *cluster.Writers) {
-	title("The active freezes: SIGSTOP under load, like a stalled machine")
-	d.b.Pause()
-	d.say("b is frozen; promoting a")
-	_, took := d.promote(d.a, "--reason", "b is frozen")
-	waiting = d.writers
-	d.startWriters(d.a)
-	d.awaitFirstAck()
-	d.say("replctl promote a: took %d ms; %d new clients write to a in epoch %d",
-		took.Milliseconds(), writerCount, d.epoch)
-	d.showProgress(2)
-	return waiting
-}
-
-// resumeOldActive resumes b. It may acknowledge a write that was committed before it froze, but no
-// write that it receives from now on.
-func (d *demo) resumeOldActive(waiting *cluster.Writers) {
-	title("The frozen active resumes, unaware that it was replaced")
-	d.say("%d clients are still waiting for b to answer their writes; sending SIGCONT", writerCount)
-	resumed, acked := time.Now(), waiting.Acked()
-	refusedBefore, unknownBefore := waiting.Failures()
-	d.b.Resume()
-	_ = d.awaitReadOnly(d.b)
-	d.awaitRejoin(d.b)
-	late := waiting.Stop() - acked
-	if waiting.AckedAnySentAfter(resumed) {
-		d.t.Fatal("b acknowledged a write that it got after it was replaced (R2)")
-	}
-	refused, unknown := waiting.Failures()
-	d.say("b acknowledged no new write: %d were rejected with -READONLY, and %d had an unknown outcome",
-		refused-refusedBefore, unknown-unknownBefore)
-	if late > 0 {
-		d.say("%d acknowledgements were already in flight when b froze; those writes must survive and are checked below",
-			late)
-	}
-	if text := d.replctl(d.b, "diverged", "list"); !strings.Contains(text, "no quarantined records") {
-		d.say("unacknowledged writes that only b had were quarantined, not deleted:")
-		show(text)
-	}
+	d.writers.Percentile(100)
+	fail()
+	d.say("%s %s", d.active.Name, what)
+	d.awaitActive(d.active.Name)
+	d.say("%s took over in epoch %d", d.active.Name, d.epoch)
 	d.showProgress(1)
+	refused, unknown := d.writers.Failures()
+	pause := d.writers.Percentile(100)
+	d.say("those clients waited for up to %d ms, and got %d errors", pause.Milliseconds(), refused+unknown)
+	if d.errors += refused + unknown; d.errors > 0 {
+		d.t.Fatalf("%d writes were refused, and %d had an unknown outcome (R21)", refused, unknown)
+	}
+	return pause
+}
+
+// resumeOldActive sends a write to the frozen node, on a port that does not forward, and resumes it.
+func (d *failoverDemo) resumeOldActive() {
+	title("The frozen node resumes, unaware that it was replaced")
+	old := d.standby
+	conn, err := net.DialTimeout("tcp", old.TCP, waitLimit)
+	d.must(err)
+	defer conn.Close()
+	d.must(conn.SetDeadline(time.Now().Add(waitLimit)))
+	_, err = io.WriteString(conn, "SET fence written\r\n")
+	d.must(err)
+	old.Resume()
+	reply, err := bufio.NewReader(conn).ReadString('\n')
+	if err == nil && !strings.HasPrefix(reply, "-") {
+		d.t.Fatalf("%s answered %q although its epoch is over (R2)", old.Name, reply)
+	}
+	if code, _, _ := strings.Cut(reply, " "); err == nil {
+		d.say("%s is fenced: a write that waited for it got %s", old.Name, code)
+	} else {
+		d.say("%s is fenced: it closed the connection of a write that waited for it", old.Name)
+	}
+	d.awaitRejoin(old)
+	if n, err := d.active.Redis().Exists(d.t.Context(), "fence").Result(); n != 0 || err != nil {
+		d.t.Fatalf("the write of the former active exists (R2): %v", err)
+	}
 }
 
 // checkNoLoss stops the writers, waits for all nodes to catch up, and reads back every acknowledged
 // write. It returns their number.
-func (d *demo) checkNoLoss() int {
+func (d *failoverDemo) checkNoLoss() int {
 	title("Was anything lost?")
-	d.writers.Stop()
-	d.b.WaitCaughtUp(d.a, waitLimit)
-	d.c.WaitCaughtUp(d.a, waitLimit)
-	acked, refused, unknown := d.totals()
-	d.say("%d writes were acknowledged, %d had an unknown outcome, %d were refused", acked, unknown, refused)
 	for _, w := range d.all {
-		w.Check(d.a)
+		w.Stop()
 	}
-	d.say("no acknowledged write was lost")
-	d.showStatus(d.a)
+	d.showStatus(d.active)
+	d.standby.WaitCaughtUp(d.active, waitLimit)
+	d.c.WaitCaughtUp(d.active, waitLimit)
+	for _, w := range d.all {
+		w.Check(d.active)
+	}
+	acked, _, _ := d.totals()
+	d.say("all %d acknowledged writes were read back", acked)
 	return acked
 }
 
 // verifyCopies compares the running nodes, stops them, and verifies each data directory.
-func (d *demo) verifyCopies() {
+func (d *failoverDemo) verifyCopies() {
 	title("Do all nodes hold the same data, and are their files intact?")
-	show(d.replctl(d.a, "verify"))
+	show(d.replctl(d.active, "verify"))
 	d.must(harness.StopTogether(d.cluster.Cluster.Nodes...))
-	d.say("all nodes stopped; verifying their files")
 	for _, n := range d.nodes {
-		show(d.replctlAllowing(0, "verify", n.Dir))
+		d.replctlAllowing(0, "verify", n.Dir)
 	}
+	d.say("all nodes stopped, and replctl verify found their files intact")
 }

@@ -46,10 +46,14 @@ func absent(string) any          { return nil }
 // TestTimeTravelDemo is make demo-timetravel. It fills the store, deletes keys by mistake under
 // load, undoes the deletion, salvages the valid later writes, and checks the result.
 func TestTimeTravelDemo(t *testing.T) {
-	d := begin(t, travelDelay)
+	d := begin(t, travelDelay, cluster.Spec{})
+	d.say("all nodes started; none is active yet, because this demo uses manual promotion")
+	_, took := d.promote(d.a, "--reason", "first start")
+	d.say("replctl promote a: took %d ms", took.Milliseconds())
+	d.showStatus(d.a)
 	d.fill()
 	d.deleteUsers()
-	took := d.undoDeletion()
+	took = d.undoDeletion()
 	salvaged, conflicts := d.salvageLaterWrites()
 	d.verifyRecovery()
 	fmt.Printf("demo-timetravel: keys=%d deleted=%d restored=%d salvaged=%d conflicts=%d acked=%d lost=0 verify=ok "+
