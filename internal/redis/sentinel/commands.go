@@ -137,9 +137,6 @@ func cmdAuth(c *conn, args [][]byte) {
 		return
 	case len(args) == 3:
 		user = args[1]
-	case c.s.password() == "":
-		c.replyError("ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
-		return
 	}
 	if !c.login(user, args[len(args)-1]) {
 		c.failLogin()

@@ -40,11 +40,14 @@ func (s *Server) password() server.Secret { return *s.secret.Load() }
 // learn which node is the active.
 func (s *Server) SetPassword(next server.Secret) { s.secret.Store(&next) }
 
+// login reports whether the credentials are accepted. Without a password, all are, because some
+// clients send their login for the servers to the Sentinels too. It gains them nothing: every
+// connection is then authenticated from the start.
 func (c *conn) login(user, password []byte) bool {
 	secret := c.s.password()
 	want, got := sha256.Sum256([]byte(secret)), sha256.Sum256(password)
-	ok := subtle.ConstantTimeCompare(want[:], got[:]) == 1 || secret == ""
-	if !ok || string(user) != "default" {
+	matches := subtle.ConstantTimeCompare(want[:], got[:]) == 1 && string(user) == "default"
+	if secret != "" && !matches {
 		return false
 	}
 	c.authed = true

@@ -21,8 +21,8 @@ const DefaultMaxClients = 10000
 
 // Options configure a Server. The zero value of a field means its default.
 type Options struct {
-	// Password must be given with AUTH or HELLO before any other command. "" disables
-	// authentication.
+	// Password must be given with AUTH or HELLO before any other command. With "", no login is
+	// needed, and any is accepted.
 	Password server.Secret
 	// RedisVersion is the version that HELLO and INFO report. Default resp.DefaultRedisVersion.
 	RedisVersion string

@@ -194,7 +194,6 @@ func TestContract(t *testing.T) {
 		{"CLIENT SETINFO lib-name x", "+OK"},
 		{"CLIENT TRACKING ON OPTIN", "+OK"},
 		{"CLIENT MAINT_NOTIFICATIONS on", "-ERR unknown subcommand or wrong number of arguments for 'MAINT_NOTIFICATIONS'. Try CLIENT HELP."},
-		{"AUTH x", "-ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?"},
 		{"GET x", "-ERR unknown command 'GET'. This is the Sentinel port of repld: no data is served here."},
 		{"COMMAND", "*[]"},
 		{"HELLO 4", "-NOPROTO unsupported protocol version"},
@@ -367,11 +366,34 @@ func TestPassword(t *testing.T) {
 	for _, x := range []struct{ send, want string }{
 		{"SENTINEL masters", "-NOAUTH Authentication required."},
 		{"AUTH wrong", "-" + errWrongPass},
+		{"AUTH app secret", "-" + errWrongPass},
+		{"HELLO 3 AUTH app other", "-" + errWrongPass},
+		{"ROLE", "-NOAUTH Authentication required."},
 		{"AUTH default secret", "+OK"},
 		{"ROLE", "*[sentinel *[shop]]"},
 	} {
 		if got := k.do(x.send); got != x.want {
 			t.Errorf("%s: got %s", x.send, got)
+		}
+	}
+}
+
+// Without a password, a client with any login gets the same answers as one with none.
+func TestAnyLoginIsAnonymous(t *testing.T) {
+	_, addr := serve(t, Options{})
+	anonymous := dial(t, addr)
+	for _, login := range []string{"AUTH x", "AUTH default x", "AUTH app x", "HELLO 2 AUTH app x"} {
+		k := dial(t, addr)
+		if got := k.do(login); strings.HasPrefix(got, "-") {
+			t.Errorf("%s: got %s", login, got)
+		}
+		for _, command := range []string{
+			"SENTINEL get-master-addr-by-name shop", "ROLE",
+			"SENTINEL failover shop", "SENTINEL set shop quorum 1", "GET x",
+		} {
+			if got, want := k.do(command), anonymous.do(command); got != want {
+				t.Errorf("%s after %s: got %s, want %s", command, login, got, want)
+			}
 		}
 	}
 }
