@@ -13,7 +13,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Client sends commands to the active node of one group. It is safe for concurrent use.
+// Client sends commands to the active node of one group. It is safe for concurrent use. Its calls
+// share a pool of connections, so it refuses commands such as MULTI and SELECT; see
+// [ErrSharedConnection].
 type Client struct {
 	o Options
 
@@ -146,6 +148,9 @@ func (c *Client) Read(ctx context.Context, args ...any) (any, error) {
 // callWithRetry retries a command until it gets a final reply, shouldRetry returns false, or the
 // deadline expires.
 func (c *Client) callWithRetry(ctx context.Context, args []any, shouldRetry func(attemptOutcome) bool) (any, error) {
+	if err := checkShareable(args); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, c.o.Timeout, fmt.Errorf("client timeout %s", c.o.Timeout))
 	defer cancel()
 	pause := c.o.MinRetry
@@ -162,7 +167,7 @@ func (c *Client) callWithRetry(ctx context.Context, args []any, shouldRetry func
 		if o == answered {
 			return value, callerError(err, o, nil)
 		}
-		if errors.Is(err, ErrClosed) || !shouldRetry(o) {
+		if errors.Is(err, ErrClosed) || errors.Is(err, errNoAccess) || !shouldRetry(o) {
 			return nil, callerError(err, sent, nil)
 		}
 		wait := time.NewTimer(pause)
@@ -247,7 +252,7 @@ func (c *Client) adoptTarget(t target) (target, error) {
 		return target{}, ErrClosed
 	case t.epoch < c.mu.epoch:
 		t.drop()
-		return target{}, fmt.Errorf("%w: %s is the active of stale epoch %d; this client has seen epoch %d", ErrNoActive, t.addr, t.epoch, c.mu.epoch)
+		return target{}, fmt.Errorf("%s is the active of stale epoch %d; this client has seen epoch %d", t.addr, t.epoch, c.mu.epoch)
 	}
 	c.dropTargetLocked()
 	c.mu.epoch, c.mu.at = t.epoch, t

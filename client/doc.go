@@ -22,6 +22,7 @@
 //     an idempotency key, in the same log record as the write, for Options.Retention. Any later
 //     active answers a retry with the stored result. Do returns ErrUnknown only if the context or
 //     the retention expires first.
+//   - No call changes a connection for another: see [ErrSharedConnection].
 //   - Every call returns when its context is done, or after Options.Timeout.
 //
 // # Assumptions

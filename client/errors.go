@@ -20,6 +20,10 @@ var (
 	ErrNil = redis.Nil
 	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("client is closed")
+	// ErrSharedConnection is returned for a command that would change its connection for later
+	// calls, such as MULTI, WATCH, SELECT, AUTH or SUBSCRIBE. The command was not sent, and the
+	// error's text names what to use instead.
+	ErrSharedConnection = errors.New("it would change a connection that other calls share")
 )
 
 // ServerError is an error that the active answered. The command was not executed, or is at fault.
@@ -78,6 +82,10 @@ func rejectedBeforeIDLookup(err error) bool {
 
 // errNotSent marks errors that occurred before the command was sent.
 var errNotSent = errors.New("not sent")
+
+// errNoAccess ends a call at once, because only an operator can grant the access.
+var errNoAccess = errors.New("this process may not open the socket: " +
+	"add its user to the socket's group, or connect over TCP")
 
 // callerError converts the last attempt's error into the one returned to the caller.
 func callerError(err error, o attemptOutcome, why error) error {

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"slices"
 	"sync"
@@ -19,7 +20,7 @@ import (
 // node that forwards commands to it.
 func (c *Client) discoverActive(ctx context.Context) (target, error) {
 	addrs := slices.Clone(c.o.Addrs)
-	errs := []error{ErrNoActive}
+	var errs []error
 	for _, a := range c.querySentinels(ctx) {
 		if !slices.Contains(addrs, a) {
 			addrs = append(addrs, a)
@@ -71,9 +72,29 @@ func (c *Client) discoverActive(ctx context.Context) (target, error) {
 		break
 	}
 	if best.pool == nil {
-		return target{}, errors.Join(errs...)
+		return target{}, c.discoveryError(errs)
 	}
 	return c.adoptTarget(best)
+}
+
+// discoveryError returns the error of a search that has found no active. errs are those of the
+// probes.
+func (c *Client) discoveryError(errs []error) error {
+	if len(errs) == 0 {
+		return errors.New("no node or Sentinel has named one")
+	}
+	denied := 0
+	for _, err := range errs {
+		op, ok := errors.AsType[*net.OpError](err)
+		if ok && op.Net == "unix" && errors.Is(err, fs.ErrPermission) {
+			denied++
+		}
+	}
+	// A client that has had access keeps trying: a restarting node may be recreating its socket.
+	if denied == len(c.o.Addrs) && len(c.o.Sentinels) == 0 && c.Epoch() == 0 {
+		errs = append(errs, errNoAccess)
+	}
+	return errors.Join(errs...)
 }
 
 // probe asks one node whether it is the active.
@@ -131,8 +152,12 @@ func (c *Client) redisOptions(addr string, first net.Conn) *redis.Options {
 			case conn := <-dialed:
 				return conn, nil
 			default:
-				return c.dial(ctx, network, addr)
 			}
+			conn, err := c.dial(ctx, network, addr)
+			if err != nil {
+				return nil, fmt.Errorf("%w: %w", errNotSent, err)
+			}
+			return conn, nil
 		},
 		OnConnect: func(ctx context.Context, conn *redis.Conn) error {
 			if err := conn.Do(ctx, "REPLD.EPOCH", c.Epoch()).Err(); err != nil {
@@ -143,20 +168,13 @@ func (c *Client) redisOptions(addr string, first net.Conn) *redis.Options {
 	}
 }
 
-// dial connects to a node. Its errors wrap errNotSent.
+// dial connects to a node.
 func (c *Client) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := c.o.Dial(ctx, network, addr)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errNotSent, err)
+	if err != nil || network == "unix" {
+		return conn, err
 	}
-	if network == "unix" {
-		return conn, nil
-	}
-	secured, err := wrapTLS(ctx, conn, addr, c.o.TLS)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errNotSent, err)
-	}
-	return secured, nil
+	return wrapTLS(ctx, conn, addr, c.o.TLS)
 }
 
 // wrapTLS performs a TLS handshake on a connection to addr, unless config is nil. It closes the
