@@ -59,10 +59,11 @@ type Limits struct {
 	Size         eviction.Limit
 }
 
-// SetLimits applies new limits. Existing connections stay open.
+// SetLimits applies the limits of a reloaded configuration. Existing connections stay open, and a
+// value of CONFIG SET stays unless its limit has changed.
 func (n *Node) SetLimits(l Limits) error {
 	n.group.Sender.SetBulkRate(l.BulkRate)
 	n.group.ReloadSizeLimit(l.Size)
 	n.server.SetScriptLimit(l.Script)
-	return n.server.Configure(map[string]int64{"maxclients": int64(l.Clients), "timeout": int64(l.Idle / time.Second)})
+	return n.server.ReloadClientLimits(l.Clients, l.Idle)
 }

@@ -161,13 +161,15 @@ func New(own map[string]Param, common func(name string) (string, bool)) *Table {
 	return c
 }
 
-// SetInitial sets and applies the initial value of a parameter.
-func (cfg *Table) SetInitial(name, text string) error {
+// Configure sets and applies a value from the node's configuration.
+func (cfg *Table) Configure(name, text string) error {
 	p := cfg.params[name]
 	value, n, problem := p.parse(text)
 	if problem != "" {
 		return fmt.Errorf("server options: %s %q: %s", name, text, problem)
 	}
+	cfg.mu.Lock()
+	defer cfg.mu.Unlock()
 	cfg.mu.values[name] = value
 	p.apply(n)
 	return nil
@@ -353,23 +355,6 @@ func (cfg *Table) parseChanges(c *commands.Call, current Current) ([]paramChange
 		changes = append(changes, paramChange{p, name, value, n})
 	}
 	return changes, nil
-}
-
-// SetIntValues updates numeric parameters to match the node's current settings. It sets all of them
-// or none.
-func (cfg *Table) SetIntValues(values map[string]int64) error {
-	cfg.mu.Lock()
-	defer cfg.mu.Unlock()
-	for name, v := range values {
-		if _, _, problem := cfg.params[name].parse(resp.FormatInt(v)); problem != "" {
-			return fmt.Errorf("%s %d: %s", name, v, problem)
-		}
-	}
-	for name, v := range values {
-		cfg.mu.values[name] = resp.FormatInt(v)
-		cfg.params[name].apply(v)
-	}
-	return nil
 }
 
 // IsReplicated reports whether a parameter applies to the whole group.

@@ -54,9 +54,25 @@ func (s *Server) serverParams() map[string]params.Param {
 	return all
 }
 
-// Configure updates numeric CONFIG parameters to match the node's current settings. It sets all of
-// them or none.
-func (s *Server) Configure(values map[string]int64) error { return s.config.SetIntValues(values) }
+// ReloadClientLimits applies those of Options.MaxClients and Options.IdleTimeout that differ from
+// the last configured values. The others keep what CONFIG SET has given them. Calls must not
+// overlap.
+func (s *Server) ReloadClientLimits(maxClients int, idle time.Duration) error {
+	if maxClients != s.configured.maxClients {
+		if err := s.config.Configure("maxclients", strconv.Itoa(maxClients)); err != nil {
+			return err
+		}
+		s.configured.maxClients = maxClients
+	}
+	if idle != s.configured.idle {
+		if err := s.config.Configure("timeout", strconv.Itoa(int(idle/time.Second))); err != nil {
+			return err
+		}
+		s.conns.SetIdleTimeout(idle) // the parameter has only whole seconds
+		s.configured.idle = idle
+	}
+	return nil
+}
 
 // SetScriptLimit changes Options.ScriptLimit at run time.
 func (s *Server) SetScriptLimit(d time.Duration) { s.shared.Scripts.SetTimeLimit(d) }
@@ -107,5 +123,6 @@ func cmdConfigRewrite(c *call) error {
 		return c.Fail("ERR repld does not rewrite redis.conf: to keep a change, add its directive " +
 			"to that file or to the arguments")
 	}
-	return c.Fail("ERR The server is running without a config file")
+	return c.Fail("ERR The server is running without a config file that it can rewrite: to keep a " +
+		"change, set it in repld.yml and run replctl reload")
 }

@@ -49,6 +49,12 @@ type Server struct {
 	sharedIDBase int64
 	grace        time.Duration // how long Close waits for final replies
 
+	// Owned by the caller of ReloadClientLimits.
+	configured struct {
+		maxClients int
+		idle       time.Duration
+	}
+
 	// These fields have their own locks or are atomic.
 	stats        info.Counters
 	slowlog      info.Slowlog
@@ -131,9 +137,11 @@ func New(o Options) (*Server, error) {
 	s.shared.AgreedTime = o.AgreedTime
 	s.shared.Version = resp.ParseVersion(o.RedisVersion)
 	s.shared.Table.UseTipsOf(s.shared.Version)
+	s.configured.maxClients = o.MaxClients
+	s.configured.idle = o.IdleTimeout
 	s.config = params.New(s.serverParams(), s.replicatedSetting)
 	s.setBusyAfter(defaultBusyAfterMillis)
-	if err := s.config.SetInitial("notify-keyspace-events", o.Events); err != nil {
+	if err := s.config.Configure("notify-keyspace-events", o.Events); err != nil {
 		return nil, err
 	}
 	s.large.seed = maphash.MakeSeed()
