@@ -33,7 +33,11 @@ func (c *Config) Reload(next *Config) (now *Config, changes admin.SettingChanges
 			// A cache cannot follow the memory, which matters only if that has shrunk by much.
 			chosen = next.State.Cache < c.State.Cache/4*3
 		}
-		if reflect.DeepEqual(f.Value.Interface(), n.Value.Interface()) || !chosen {
+		same := reflect.DeepEqual(f.Value.Interface(), n.Value.Interface())
+		if f.Key == "sync.policy" { // the default follows the membership, but a chosen one does not
+			same = c.SyncPolicy() == next.SyncPolicy()
+		}
+		if same || !chosen {
 			continue
 		}
 		if settings.Reloadable(f.Key) && (!strings.HasSuffix(f.Key, "_file") || (f.Value.String() == "") == (n.Value.String() == "")) {
