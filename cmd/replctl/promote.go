@@ -79,7 +79,7 @@ stopped until the salvage has ended; replctl restore --keys gets keys back while
 	f.BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
 	f.BoolVar(&req.AllowDataLoss, "allow-data-loss", false, "promote although acknowledged writes may be lost")
 	f.BoolVar(&req.Bootstrap, "bootstrap", false, "start a new cluster even if some nodes are unreachable")
-	f.IntVar(&k, "sync", 0, "number of synchronous standbys that the new epoch requires (default: as configured)")
+	f.IntVar(&k, "sync", 0, "number of synchronous standbys for this epoch; a lower one than sync.k ends when enough standbys have caught up (default: as configured)")
 	f.StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
 	f.BoolVar(&yes, "yes", false, "skip the confirmation for --allow-data-loss or a point-in-time promotion")
 	target.register(f, "roll back to")
@@ -350,7 +350,12 @@ func syncChangeText(w io.Writer, out admin.PromoteResult) {
 	if out.Plan {
 		stays = "would stay"
 	}
-	fmt.Fprintf(w, "%s %s the active at epoch %d\n  synchronous standbys: %s (before: %s); restored automatically when the standbys return\n", out.Node, stays, out.Epoch, out.Sync, *out.PreviousSync)
+	fmt.Fprintf(w, "%s %s the active at epoch %d\n  synchronous standbys: %s (before: %s)", out.Node, stays, out.Epoch, out.Sync, *out.PreviousSync)
+	if out.Sync.K < out.PreviousSync.K {
+		fmt.Fprint(w, "; sync.k applies again when the standbys return, or in the next epoch")
+	}
+	fmt.Fprintln(w)
+	printNotes(w, out)
 }
 
 // excludedVotersText prints the voters that were excluded from the token's quorum.

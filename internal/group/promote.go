@@ -104,6 +104,7 @@ func (pr *promoter) Promote(ctx context.Context, req admin.PromoteRequest, emit 
 		req.Reason = "by hand"
 	}
 	p := &promotion{promoter: pr, req: req, emit: emit, shipping: pr.ship.Shipping()}
+	p.noteRaisedSync()
 	r, err := p.run(ctx)
 	r.Notes, r.Changes = slices.Compact(p.notes), append(p.changes, r.Changes...)
 	if p.target != nil {
@@ -207,20 +208,6 @@ func (p *promotion) runHook(ctx context.Context) error {
 	}
 	p.changes = append(p.changes, "the pre_promote hook has run")
 	return nil
-}
-
-// setSync changes k on the node that is already the active. In a dry run it changes nothing.
-func (p *promotion) setSync(ctx context.Context) (admin.PromoteResult, error) {
-	r, err := p.syncSet.SetRequiredAcks(ctx, *p.req.Sync, p.req)
-	if r.Allowed || len(r.Reasons) == 0 {
-		return r, err
-	}
-	why := failover.Refusal{Reason: refusal.ReasonSyncChange, Fact: r.Reasons[0], Remedy: "start the missing standbys", Overridable: true}
-	r.Refusals = refusal.List(why)
-	if err != nil {
-		err = refusal.Error(why)
-	}
-	return r, err
 }
 
 // startEpoch has the role state machine promote this node, and adds what the earlier steps know.

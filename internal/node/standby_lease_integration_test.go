@@ -3,10 +3,10 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -17,7 +17,9 @@ import (
 	"repld/internal/operate/doctor"
 	"repld/internal/operate/settings"
 	"repld/internal/restore/builder"
+	"repld/replicate"
 	"repld/test/support/bubble"
+	"repld/wal"
 )
 
 // What has expired on the active is gone on the standby, also after a step of the clocks (R19).
@@ -103,13 +105,22 @@ func TestWaitingChangeEndsWithEpoch(t *testing.T) {
 				c := startLeaseCluster(t, withLongLease)
 				a, b := c.nodes["a"], c.nodes["b"]
 				b.awaitLeaseState(admin.StandbyLeaseValid)
+				c.network.isolate("b", "a")
 				changed := make(chan error, 1)
 				go func() {
 					_, err := a.promote(admin.PromoteRequest{Sync: new(0)})
 					changed <- err
 				}()
-				synctest.Wait()
+				until(t, func() error {
+					var pending *wal.SyncSet
+					a.group.Commit.InspectRule(func(r *replicate.CommitRule) { _, pending = r.Rule() })
+					if pending == nil {
+						return errors.New("the change has not begun")
+					}
+					return nil
+				})
 				requireNoError(t, a.group.Runner.Demote(t.Context(), "test"))
+				c.network.heal()
 				if promoteAgain {
 					c.promote("a")
 				}

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 )
@@ -75,4 +76,56 @@ func TestLowerSyncOnActive(t *testing.T) {
 			a.mustSet("together")
 		})
 	}
+}
+
+// A lower k that would not last is refused, and both remedies work.
+func TestLowerSyncIsRefusedWhileStandbyIsReady(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		folder, configured := vfs.NewMem(), 1
+		c := runningPair(t, func(name string, o *Options) {
+			tokenFolder(t, &folder)(name, o)
+			o.Sync.K = configured
+		})
+		a := c.nodes["a"]
+		plan, err := a.promote(admin.PromoteRequest{Sync: new(0), Plan: true})
+		if err != nil || plan.Allowed || plan.Refusals[0].Reason != string(refusal.ReasonStandbysReady) {
+			t.Fatalf("the plan: %+v, %v", plan, err)
+		}
+		for _, consent := range []bool{false, true} {
+			_, err := a.promote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: consent})
+			if !refused(err) || !strings.Contains(err.Error(), "caught up (b)") || a.currentSyncSet().K != 1 {
+				t.Fatalf("consent %t: %v, in force %s", consent, err, a.currentSyncSet())
+			}
+		}
+
+		c.stop("b")
+		_, err = a.promote(admin.PromoteRequest{Sync: new(0)})
+		requireNoError(t, err)
+		a.mustSet("alone")
+
+		configured = 0
+		c.start("b")
+		c.stop("a")
+		c.start("a")
+		c.promote("a")
+		c.waitSettled("a")
+		c.waitSyncRestored("a", 0)
+	})
+}
+
+func TestHigherSyncSaysHowLongItLasts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil, "a", "b", "c")
+		c.start()
+		c.promote("a")
+		c.waitSettled("a")
+		for _, k := range []int{2, 1} {
+			r, err := c.nodes["a"].promote(admin.PromoteRequest{Sync: &k})
+			requireNoError(t, err)
+			if noted := strings.Contains(strings.Join(r.Notes, ""), "set sync.k"); noted != (k == 2) {
+				t.Errorf("sync %d: %q", k, r.Notes)
+			}
+			c.waitSyncRestored("a", k)
+		}
+	})
 }

@@ -37,6 +37,9 @@ const (
 	ReasonPartialImport failover.Reason = "partial-import"
 	// ReasonSyncChange means that a standby cannot learn of the active's new `--sync`. Start it.
 	ReasonSyncChange failover.Reason = "sync-change"
+	// ReasonStandbysReady means that a lower `--sync` on the active would be undone at once,
+	// because its standbys have caught up. Stop them first, or change `sync.k`.
+	ReasonStandbysReady failover.Reason = "standbys-ready"
 	// ReasonScheduled means that another switchover is scheduled. Cancel it with
 	// `replctl switchover --cancel`.
 	ReasonScheduled failover.Reason = "scheduled"

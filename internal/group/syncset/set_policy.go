@@ -11,6 +11,18 @@ import (
 	"repld/replicate"
 )
 
+// WouldUndo returns the members that have caught up, if they are enough to restore the configured
+// set right after a change to k. Some of them may have just gone silent.
+func (s *Manager) WouldUndo(k int) []string {
+	current, _ := s.currentAndPending()
+	full := s.o.Configured()
+	ready := slices.DeleteFunc(full.Members, func(m string) bool { return s.outUntil(m) != "" })
+	if k >= min(current.K, full.K) || len(ready) < full.K {
+		return nil
+	}
+	return ready
+}
+
 // SetRequiredAcks changes the number of acks that a commit needs while this node is active. An
 // operator uses it to let writes continue without failed standbys. The set grows back automatically
 // when they return.
