@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"errors"
 	"sort"
 	"time"
 
@@ -41,12 +42,17 @@ func (l NodeLog) sources(ctx context.Context, archived archive.Frames, end wal.L
 	return []archive.Frames{trimmed, l.local(ctx, end)}
 }
 
+// local returns the node's own log, whose start can overtake a reader.
 func (l NodeLog) local(ctx context.Context, end wal.LSN) archive.Frames {
-	return func(from wal.Position, fn func(*wal.Frame) error) error {
-		if start := l.Local.Start(); from.LSN < min(end, start.LSN) {
-			return archive.Trimmed(from, start)
+	return func(at wal.Position, fn func(*wal.Frame) error) error {
+		err := FromLog(ctx, l.Local, end)(at, func(f *wal.Frame) error {
+			at = f.End()
+			return fn(f)
+		})
+		if start := l.Local.Start(); errors.Is(err, wal.ErrTrimmed) && at.LSN < start.LSN {
+			return archive.Trimmed(at, start)
 		}
-		return FromLog(ctx, l.Local, end)(from, fn)
+		return err
 	}
 }
 
@@ -65,6 +71,9 @@ func (l NodeLog) Seek(
 	}
 	if after >= first || l.Archived == nil {
 		start, err = l.Local.PositionAt(max(min(after, end), first))
+		if errors.Is(err, wal.ErrTrimmed) && l.Local.Start().LSN > first {
+			return l.Seek(ctx, after, since, end)
+		}
 		return start, []archive.Frames{l.Frames(ctx, end)}, err
 	}
 	log, err := l.Archived(ctx)
