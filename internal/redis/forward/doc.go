@@ -21,7 +21,7 @@
 //
 // An answer is full at 1 MiB of replies. It exceeds that by its last reply, or by the replies of a
 // batch with writes. For a standby without a [Mux] the limit is 4 MiB, and no batch is divided.
-// An answer is also full where the first write of a request follows large reads.
+// An answer is also full where a write follows reads that are too large to save.
 //
 // A standby takes an answer with effects at once, because it may have the only copy of a popped
 // element. From peer protocol 6 on, it therefore adds 0x80 to the RESP version of such a request.

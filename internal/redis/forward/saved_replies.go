@@ -13,9 +13,9 @@ const (
 	// MaxSavedReply is the length above which a reply is not saved. It is small, because its copies
 	// take their memory without waiting for it.
 	MaxSavedReply = 8 << 20
-	// MaxSavedRead replaces it for a read, whose reply is copied into the log only because a write
-	// follows it.
-	MaxSavedRead = 16 << 10
+	// MaxSavedReads limits the replies to the reads of one request, which are copied into the log only
+	// because a write follows them. Copying so much costs far less than another commit.
+	MaxSavedReads = 32 << 10
 	// replyMargin is how much longer than the standby's wait for an active a saved reply is kept.
 	// It covers the time until the standby notices that an answer is lost.
 	replyMargin = time.Minute
@@ -33,6 +33,7 @@ type servedRequest struct {
 	parsed    int            // commands so far
 	unsaved   []indexedReply // the replies since the last write with an effect
 	readBytes int            // of the replies to all reads so far
+	dropped   bool           // a reply was too large for unsaved
 	divided   bool           // see [ServedLink.DivideBeforeWrite]
 	written   wal.LSN        // last record that the request wrote
 	onAppend  func(wal.LSN)  // raises written; created once, so that a write does not allocate
@@ -53,7 +54,7 @@ type indexedReply struct {
 func (q *servedRequest) begin(r Request) {
 	q.number, q.commands = r.Number, r.Commands
 	q.parsed, q.readBytes, q.written = 0, 0, 0
-	q.unsaved, q.divided = nil, false
+	q.unsaved, q.dropped, q.divided = nil, false, false
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.mu.stamp, q.mu.used = r.Stamp, false
@@ -108,7 +109,9 @@ func (l *ServedLink) SendProgress(committed wal.LSN) error {
 // nothing.
 func (l *ServedLink) NoteWrite(index int, reply []byte) {
 	q := &l.request
-	if index < q.commands-1 && len(reply) <= kv.MaxReplyBytes {
+	if len(reply) > kv.MaxReplyBytes {
+		q.dropped = true
+	} else if index < q.commands-1 {
 		q.unsaved = append(q.unsaved, indexedReply{index, bytes.Clone(reply)})
 	}
 }
@@ -116,22 +119,19 @@ func (l *ServedLink) NoteWrite(index int, reply []byte) {
 // NoteRead is like [ServedLink.NoteWrite] for a read, which must not run again after a later write
 // either. complete is false if reply is only the beginning of a long one.
 func (l *ServedLink) NoteRead(index int, reply []byte, complete bool) {
-	if !complete {
-		l.request.readBytes += MaxSavedRead
-	}
-	l.request.readBytes += len(reply)
-	if complete && len(reply) <= MaxSavedRead {
+	q := &l.request
+	if q.readBytes += len(reply); complete && q.readBytes <= MaxSavedReads {
 		l.NoteWrite(index, reply)
+	} else {
+		q.dropped = true
 	}
 }
 
-// DivideBeforeWrite is called before a write, and reports whether the answer must end there. That
-// keeps large reads out of the log. It is done only before the first record, where it costs a round
-// trip but no further commit.
+// DivideBeforeWrite is called before a write, and reports whether the answer must end there. The
+// standby thus has each reply that is too large to save before a later write runs.
 func (l *ServedLink) DivideBeforeWrite() bool {
-	q := &l.request
-	q.divided = q.readBytes > MaxSavedRead && q.written == 0
-	return q.divided
+	l.request.divided = l.request.dropped
+	return l.request.divided
 }
 
 // Divided returns the last result of [ServedLink.DivideBeforeWrite] for the request in progress.

@@ -254,11 +254,11 @@ func (m *replyModel) send(l *ServedLink, number uint64) *modelRequest {
 func (m *replyModel) execute(r *modelRequest) {
 	index, reply := len(r.replies), fmt.Append(nil, m.Uint64())
 	switch kind := m.IntN(20); {
-	case kind < 1:
-		r.link.NoteRead(index, make([]byte, MaxSavedRead+1), true)
-		reply = nil
 	case kind < 2:
 		r.link.NoteRead(index, reply, false)
+		if !r.link.DivideBeforeWrite() {
+			m.t.Fatal("a write may follow a read whose reply is not saved")
+		}
 		reply = nil
 	case kind < 5:
 		r.link.NoteRead(index, reply, true)

@@ -218,3 +218,11 @@ func TestClusterForwardsWithoutRedirect(t *testing.T) {
 	n.cluster.setActive("", true)
 	expect(t, n.dialTCP().pipeline("INCR b"), ":2")
 }
+
+// A forwarded transaction has one slot, and its refused SELECT leaves the connection in database 0.
+func TestClusterForwardedTransactions(t *testing.T) {
+	n := startClusterStandby(t, time.Hour)
+	p := dial(t, n.socket)
+	got := p.pipeline("MULTI", "INCR b", "INCR f", "EXEC", "MULTI", "SELECT 1", "GET b", "EXEC", "INCR b")
+	expect(t, []string{got[3], got[8], dial(t, n.socket).do("GET b")}, "-"+errCrossSlot, ":1", `"1"`)
+}

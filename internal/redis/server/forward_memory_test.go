@@ -179,7 +179,7 @@ func TestAnswerLostBetweenWindows(t *testing.T) {
 		l := p.standby.sessions()[0].fwd.awaited.Load()
 		passTime(2 * simulatedLatency) // the first window has arrived
 		l.Abort()
-		c.expectPrefixes(":1", "-"+unknownRead, ":2", `"xxx`)
+		c.expectPrefixes(":1", `"xxxx`, ":2", `"xxx"`)
 		expect(t, c.pipeline("GET n"), `"2"`)
 	})
 }

@@ -152,14 +152,16 @@ func TestPipelineIsOneRequest(t *testing.T) {
 	}
 }
 
-// R21: a large read is neither copied into the log nor repeated after a later write.
+// R21: large reads are neither copied into the log nor repeated after a later write.
 func TestLargeReadBesideWrites(t *testing.T) {
-	value := strings.Repeat("v", forward.MaxSavedRead)
+	value := strings.Repeat("v", forward.MaxSavedReads/2)
+	big := `"` + value + `"`
 	for lines, want := range map[string][]string{
-		"GET big;DEL big":        {`"` + value + `"`, ":1"},
-		"INCR n;GET big":         {":1", `"` + value + `"`},
-		"INCR n;GET big;DEL big": {":1", "-" + unknownRead, ":1"},
-		"INCR n;GET n;INCR n":    {":1", `"1"`, ":2"},
+		"GET big;GET big;DEL big":                   {big, big, ":1"},
+		"INCR n;GET big":                            {":1", big},
+		"INCR n;MGET big big;DEL big":               {":1", "[" + big + " " + big + "]", ":1"},
+		"INCR n;MULTI;GET big;GET big;EXEC;DEL big": {":1", "+OK", "+QUEUED", "+QUEUED", "[" + big + " " + big + "]", ":1"},
+		"INCR n;GET n;INCR n":                       {":1", `"1"`, ":2"},
 	} {
 		p := newForwardingPair(t, Options{})
 		p.direct.args("SET", "big", value)
@@ -174,24 +176,36 @@ func TestLargeReadBesideWrites(t *testing.T) {
 		})
 		p.failFirstRequest(deliver)
 		expect(t, p.client.pipeline(strings.Split(lines, ";")...), want...)
-		if n := logged.Load(); n == 0 || n > forward.MaxSavedRead/4 {
+		if n := logged.Load(); n == 0 || n > forward.MaxSavedReads/8 {
 			t.Errorf("%s has logged %d bytes", lines, n)
 		}
 	}
 }
 
-// R13, R21: a write keeps its proof if the active cannot confirm it in time, also beside a message.
-func TestWriteBesideDroppedMessage(t *testing.T) {
+// R21, R25: if the active cannot confirm a pipeline, its writes keep their proof. But outside a
+// failover, the client learns that a message is dropped.
+func TestUnconfirmedPipeline(t *testing.T) {
+	for between, want := range map[string][]string{
+		"GET n":       {":1", `"1"`, ":2"},
+		"PUBLISH c m": {"-" + unknownWrite, "-" + unknownRead, "-" + unknownWrite},
+	} {
+		p := newForwardingPair(t, Options{})
+		var links atomic.Int64
+		p.forwarder.set(false, func() (net.Conn, error) {
+			p.state.stale.Store(links.Add(1) == 1) // the lease is back in time for a query
+			return p.open()
+		})
+		expect(t, p.client.pipeline("INCR n", between, "INCR n"), want...)
+	}
+}
+
+// A receipt is added after the commit, so the reply without it is not saved.
+func TestLostAnswerToReceipt(t *testing.T) {
 	p := newForwardingPair(t, Options{})
-	p.direct.do("SUBSCRIBE c")
-	var links atomic.Int64
-	p.forwarder.set(false, func() (net.Conn, error) {
-		p.state.stale.Store(links.Add(1) == 1) // the lease is back in time for a query
-		return p.open()
-	})
-	expect(t, p.client.pipeline("INCR n", "PUBLISH c first", "INCR n"), ":1", ":0", ":2")
-	expect(t, p.client.pipeline("PUBLISH c second"), ":1")
-	expect(t, []string{p.direct.reply()}, `["message" "c" "second"]`)
+	active, _ := startServer(t, Options{Backend: receiptBackend{fakeBackend: p.state}})
+	p.open = linksTo(t, active, forward.VersionOutcomes)
+	p.failFirstRequest(deliver)
+	expect(t, p.client.pipeline("REPLD.RECEIPT DEL k", "INCR n"), "-"+unknownWrite, ":1")
 }
 
 // An event loop relays the replies of several transactions.

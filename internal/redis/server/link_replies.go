@@ -26,7 +26,6 @@ func (sub *submission) recordForwarded(t *kv.Txn, reply []byte, published bool) 
 	if e.receipt {
 		reply = nil // a receipt is only known after the commit
 	}
-	sub.savedMessages = sub.savedMessages || published
 	sub.s.memory.chargeSavedReply(len(reply))
 	return l.SaveReply(t, e.index, reply, sub.s.srv.opts.ForwardWait)
 }
@@ -37,7 +36,7 @@ func (s *Session) noteForwardedReply(e *batchEntry, isWrite bool) {
 	switch {
 	case e.cmd == nil, len(reply) == 0, s.tx.open: // of a transaction, only EXEC has a result
 	case e.cmd.Has(commands.NoRetry | commands.Sequence): // a failover loses messages and watches
-	case isWrite && e.effects:
+	case isWrite && e.effects, e.receipt:
 	case isWrite:
 		s.served.NoteWrite(e.index, reply)
 	case s.srv.savesAllReplies():
@@ -47,7 +46,7 @@ func (s *Session) noteForwardedReply(e *batchEntry, isWrite bool) {
 
 // answersBefore reports whether a link's answer ends before e, the next command of a submission.
 func (s *Session) answersBefore(e *batchEntry) bool {
-	if !s.served.SavesReplies() || s.tx.open || e.cmd == nil {
+	if !s.served.SavesReplies() || s.tx.open || e.cmd == nil || !s.srv.savesAllReplies() {
 		return false
 	}
 	return (e.cmd.Has(commands.Write) || e.cmd.Name == "multi") && s.served.DivideBeforeWrite()

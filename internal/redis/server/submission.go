@@ -33,7 +33,6 @@ type submission struct {
 	db            int  // database selected before the batch
 	inFlight      bool // it has begun, and is not settled, held or abandoned
 	evaluated     bool // evaluate has run
-	savedMessages bool // a saved reply reports a message as sent
 	epoch         wal.Epoch
 	recordedBytes int              // total size of the records
 	seq           backend.Sequence // set while the sequencer lock is held
@@ -106,7 +105,7 @@ func (sub *submission) start(ctx context.Context) {
 	sub.result.arrived.Store(false)
 	s.reads.misses.recordWrite()
 	sub.base, sub.db = s.out.Len(), s.call.DB
-	sub.evaluated, sub.savedMessages, sub.recordedBytes = false, false, 0
+	sub.evaluated, sub.recordedBytes = false, 0
 	if s.tx.unbatched || s.call.prefetchStatus {
 		s.call.groupStatus() // must not be fetched under the sequencer lock
 	}

@@ -50,11 +50,11 @@ func (sub *submission) handleFailure(err error) bool {
 
 // closesIfUnknown reports whether an unknown outcome ends the connection without a reply: for a
 // blocking command (see [blocker.finish]), and for a standby that can ask the next active for the
-// outcome. The messages of such a batch are dropped. Only in a failover may its saved replies still
-// report them as sent (R25).
+// outcome. The messages of such a batch are dropped, which only a failover may hide from the
+// client (R25).
 func (sub *submission) closesIfUnknown() bool {
 	s := sub.s
-	hidesLoss := sub.savedMessages && s.srv.opts.Backend.Active()
+	hidesLoss := len(s.published.messages) > 0 && s.srv.opts.Backend.Active()
 	return s.batch.mayBlockOnKey() || (s.served.SavesReplies() && !hidesLoss)
 }
 

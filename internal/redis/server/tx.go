@@ -91,6 +91,9 @@ func (tx *transaction) refuse(cmd *commands.Command, err error) {
 
 // selectedDB returns the database chosen by the last queued SELECT, if there is one.
 func (tx *transaction) selectedDB() (db int, ok bool) {
+	if tx.s.srv.opts.Cluster != nil {
+		return 0, false // any other database is refused
+	}
 	for _, q := range tx.queued {
 		if n, is := commands.ParseDatabase(q.args[len(q.args)-1]); is && q.cmd.Name == "select" {
 			db, ok = n, true
