@@ -55,6 +55,7 @@ func (s *Store) replaceLeader(ctx context.Context, g Gone) error {
 		return errors.New("no voter is left")
 	}
 	var err error
+	began := time.Now()
 	if first := order[0]; first != s.o.Node {
 		// Raft's own timer must not split the vote while that voter is still storing its candidacy.
 		s.trans.Load().yieldUntil.Store(new(time.Now().Add(s.electionTimeOf(first))))
@@ -63,7 +64,9 @@ func (s *Store) replaceLeader(ctx context.Context, g Gone) error {
 			err = a.err(first)
 		}
 	}
-	stagger := campaignStagger + s.electionTimeOf(s.o.Node) // it may still be storing its vote
+	// That voter announces its victory a round trip after its response. This one may also still be
+	// storing its vote.
+	stagger := campaignStagger + time.Since(began) + s.electionTimeOf(s.o.Node)
 	turn := time.NewTimer(stagger * time.Duration(slices.Index(order, s.o.Node)))
 	defer turn.Stop()
 	select {

@@ -74,6 +74,10 @@ type Manager struct {
 	changing chanmutex.Mutex // one change at a time
 	lost     chan struct{}   // capacity 1; see NodeLost
 
+	// tokenRead is the token, if the change in progress has read it already. A second read would
+	// cost round trips to a distant voter while writes wait. It is guarded by changing.
+	tokenRead *failover.Record
+
 	// Owned by the goroutine of Run.
 	since    time.Time // when too few members were first found; zero while there are enough
 	deferred bool      // the set would be reduced if a command needed that
@@ -164,7 +168,8 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		return nil
 	}
 	s.o.SetDeferred(true) // stepping down now would waste the change, which a distant token delays
-	if _, err := s.o.Token.Load(ctx); err != nil {
+	rec, err := s.o.Token.Load(ctx)
+	if err != nil {
 		// Without the token, the change would remain half done.
 		return fmt.Errorf("too few members ack, and the token cannot be read: %w", err)
 	}
@@ -172,6 +177,8 @@ func (s *Manager) reconcile(ctx context.Context) error {
 		return nil // a member has returned, and may have restored the token's quorum
 	}
 	s.since = time.Time{}
+	s.tokenRead = &rec
+	defer func() { s.tokenRead = nil }()
 	next := wal.SyncSet{Version: current.Version + 1, Members: here, K: len(here)}
 	return s.changeSet(ctx, next, (*replicate.CommitRule).Recorded)
 }
@@ -404,7 +411,7 @@ func (s *Manager) waitFor(ctx context.Context, cond func(*replicate.CommitRule) 
 
 // persistSet writes the set into the token and into this node's own epoch file.
 func (s *Manager) persistSet(ctx context.Context, to wal.SyncSet) error {
-	rec, err := s.o.Token.Load(ctx)
+	rec, err := s.loadToken(ctx)
 	if err != nil {
 		return err
 	}
@@ -423,6 +430,14 @@ func (s *Manager) persistSet(ctx context.Context, to wal.SyncSet) error {
 		return err
 	}
 	return s.o.Fence.Observe(rec.Epoch, s.o.Node, to)
+}
+
+// loadToken returns the token for a CompareAndSet, which fails if the result is outdated.
+func (s *Manager) loadToken(ctx context.Context) (failover.Record, error) {
+	if s.tokenRead != nil {
+		return *s.tokenRead, nil
+	}
+	return s.o.Token.Load(ctx)
 }
 
 // ackingMembers returns the members whose acks currently count and have reached lsn.
