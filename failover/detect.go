@@ -373,7 +373,7 @@ func (d *Detector) actAsStandby() {
 	}
 	if e.polling {
 		if d.now-e.polledAt >= d.o.pollTimeout() {
-			d.schedulePollRetry(noMajority, 0)
+			d.schedulePollRetry(d.describePollTimeout(), 0)
 		}
 		return
 	}
@@ -488,7 +488,7 @@ func (d *Detector) allDataNodes(match func(Beat) bool) bool {
 // electionDelay returns how long this node waits after losing the active before it polls. Better
 // candidates go first.
 func (d *Detector) electionDelay() Mono {
-	own, better := d.ownPoll(), 0
+	candidates := []string{d.o.Node}
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
 		if p == nil || !p.everSeen || p.beat.Role != RoleStandby {
@@ -497,11 +497,9 @@ func (d *Detector) electionDelay() Mono {
 		if quiet, _ := d.peerUnresponsive(p); quiet || d.checkCandidate(n, p.beat) != nil {
 			continue
 		}
-		if d.isBetterCandidate(pollOf(p.beat), own) {
-			better++
-		}
+		candidates = append(candidates, n)
 	}
-	return Mono(better) * d.o.Stagger
+	return Mono(slices.Index(d.rank(candidates), d.o.Node)) * d.o.Stagger
 }
 
 // Suspects lists the nodes that count as silent or dead.

@@ -59,7 +59,8 @@ func (d *Detector) handOverTarget() (node, reason string, after Mono) {
 	if !d.leased {
 		return "", "", 0
 	}
-	var best Poll
+	var targets []string
+	reasons := map[string]string{}
 	var preferred string
 	for _, n := range d.o.Nodes {
 		p := d.peers[n]
@@ -83,12 +84,17 @@ func (d *Detector) handOverTarget() (node, reason string, after Mono) {
 		if why == "" {
 			why = d.reasonToLeaveSlowDisk(p)
 		}
-		if c := pollOf(p.beat); why != "" && (best.Candidate == "" || d.isBetterCandidate(c, best)) {
-			best, reason = c, why
+		if why != "" {
+			targets = append(targets, n)
+			reasons[n] = why
 		}
 	}
-	if best.Candidate == "" && preferred != "" {
+	switch {
+	case len(targets) > 0:
+		best := d.rank(targets)[0]
+		return best, reasons[best], 0
+	case preferred != "":
 		return preferred, preferred + " is the preferred active", d.o.TakeBack
 	}
-	return best.Candidate, reason, 0
+	return "", "", 0
 }

@@ -168,7 +168,8 @@ func stopBlocker(p TakeoverInput, active Answer) (successor string, why *Refusal
 			}
 		}
 	}
-	for _, n := range candidates {
+	// Writes pause until the target of a switchover has applied its log.
+	for _, n := range q.rank(candidates, func(a Answer) wal.LSN { return a.Applied }) {
 		refusal := q.checkLead(n, AtShutdown)
 		if refusal == nil {
 			return n, nil
@@ -189,6 +190,15 @@ func (q *takeoverEval) successorBlocker(node string) *Refusal {
 // servingBlocker returns why node, as the active with the given sync set, would lose its lease or
 // could not commit writes. It returns nil if the node would serve.
 func (q *takeoverEval) servingBlocker(node string, sync wal.SyncSet) *Refusal {
+	check := func(q *takeoverEval) *Refusal { return q.quorumBlocker(node, sync) }
+	if !q.Meant() { // it may need no lease
+		return check(q)
+	}
+	return q.checkInTime(node, check)
+}
+
+// quorumBlocker is like servingBlocker, but counts on every node that answers.
+func (q *takeoverEval) quorumBlocker(node string, sync wal.SyncSet) *Refusal {
 	present := func(n string) bool { return q.answers[n].Reachable }
 	if t := q.Members.tally(node, q.voters(), q.Away, present); q.Meant() && !t.won {
 		fact := fmt.Sprintf("%s would lose its lease: %d of %d voters left, %d required", node, t.support, len(t.voters)+1, t.quorum())

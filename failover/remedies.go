@@ -19,7 +19,7 @@ func Remedies(p TakeoverInput) []string {
 	active := p.Without
 	p.Without = ""
 	q, forecast := newTakeoverEval(p), TakeOver(p)
-	repairs, able := q.repairs(), q.bestNode(forecast.Able)
+	repairs, able := q.repairs(), q.firstWritable(forecast.Able)
 	switch {
 	case active == "" && len(forecast.Heirs) > 0:
 		return nil
@@ -55,7 +55,8 @@ func (q *takeoverEval) repairs() (steps []string) {
 			steps = append(steps, fmt.Sprintf(format, strings.Join(nodes, ", ")))
 		}
 	}
-	add("start or reconnect %s", slices.DeleteFunc(q.silentNodes(), q.isOutdated))
+	silent := slices.DeleteFunc(q.silentNodes(), q.isOutdated)
+	add("start or reconnect %s", slices.DeleteFunc(silent, q.isLate))
 	directory := "the newest data directory"
 	if q.hasMajority() { // otherwise an empty node could not get its vote back
 		directory += ", or else an empty one"
@@ -67,6 +68,9 @@ func (q *takeoverEval) repairs() (steps []string) {
 		if why := cmp.Or(q.condition(n).Unfit, q.Stands[n].Unwritten); why != "" {
 			steps = append(steps, fmt.Sprintf("correct this on %s: %s", n, why))
 		}
+	}
+	if late := q.describeLateness(slices.Concat(q.Nodes, q.Witnesses)); late != "" {
+		steps = append(steps, remedyLateVoters+" ("+late+")")
 	}
 	return append(steps, q.healthRepairs()...)
 }
@@ -125,8 +129,17 @@ func (q *takeoverEval) hasMajority() bool {
 	return len(present) > len(q.voters())/2 || (!q.Voted && !q.Meant())
 }
 
-// bestNode returns the one of nodes that an operator should promote, or "" if there is none.
-func (q *takeoverEval) bestNode(nodes []string) string {
+// firstWritable returns the first of nodes whose disk is not full, or else the first one, or "".
+func (q *takeoverEval) firstWritable(nodes []string) string {
+	if i := slices.IndexFunc(nodes, func(n string) bool { return !q.condition(n).Full }); i >= 0 {
+		return nodes[i]
+	}
+	return cmp.Or(nodes...)
+}
+
+// bestCopy returns the one of nodes to promote if data must be given up, or "" if there is none.
+// Unlike in a [Ranking], every record counts, because the others' records may be lost.
+func (q *takeoverEval) bestCopy(nodes []string) string {
 	flaws := func(n string) (weight int) {
 		for _, has := range []bool{q.condition(n).Wrong, q.condition(n).Full, q.condition(n).Lagged} {
 			weight *= 2
@@ -187,7 +200,7 @@ func (q *takeoverEval) lossyPromotion(alone bool) []string {
 	})
 	usable = slices.DeleteFunc(usable, q.isOutdated)
 	voteless := slices.ContainsFunc(q.voters(), func(n string) bool { return !q.condition(n).CanVote() })
-	node, condition := q.bestNode(usable), "if their data is lost for good: "
+	node, condition := q.bestCopy(usable), "if their data is lost for good: "
 	if q.condition(node).Wrong {
 		condition = "if no correct copy is left, to serve the wrong one of " + node + ": "
 	}

@@ -49,12 +49,3 @@ func TestTakeOverUsesEachView(t *testing.T) {
 		}
 	}
 }
-
-// A limited candidate goes after a complete one, whatever their priorities.
-func TestLimitedCandidateGoesLast(t *testing.T) {
-	d := NewDetector(DetectorOptions{Node: "b", Nodes: []string{"b", "c"}})
-	limited, complete := pollOf(Beat{Node: "b", Priority: 9, Limited: true}), pollOf(Beat{Node: "c"})
-	if d.isBetterCandidate(limited, complete) || !d.isBetterCandidate(complete, limited) {
-		t.Error("the limited candidate does not go last")
-	}
-}

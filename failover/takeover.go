@@ -43,6 +43,9 @@ type FailoverStatus struct {
 	Witnesses []string `json:"witnesses,omitempty"` // the other voters in its view
 	// Unreached lists the peers that a data node could not ask for a vote or a grant.
 	Unreached []string `json:"unreached,omitempty"`
+	// Late has the round trip to each peer that answers a data node too late for an election or a
+	// lease. Releases up to 0.7.0 omit it.
+	Late map[string]Mono `json:"late_ns,omitempty"`
 }
 
 // acceptsCandidate reports whether the node considers candidate a data node, as Detector.Judge
@@ -67,13 +70,18 @@ type TakeoverInput struct {
 	Voted     bool     // the token is kept by the nodes and witnesses, by majority
 	// Outdated lists the nodes that were recently refused for a replaced data directory.
 	Outdated []string
+
+	// Beats has the last heartbeat of each node, and PreferZone is as in [Ranking]. They affect
+	// only the order of the successors.
+	Beats      map[string]Beat
+	PreferZone string
 }
 
 // TakeoverForecast describes what would happen if the active failed.
 type TakeoverForecast struct {
 	Meant bool     // automatic failover is enabled and not paused
-	Heirs []string // nodes that would take over automatically
-	Able  []string // nodes that an operator could promote without data loss
+	Heirs []string // nodes that would take over automatically, best first
+	Able  []string // nodes that an operator could promote without data loss, best first
 	Why   []string // why Heirs is empty; each entry has the form "reason; fix"
 	// Refusals has an entry for each of Why.
 	Refusals []Refusal
@@ -120,9 +128,23 @@ func TakeOver(p TakeoverInput) TakeoverForecast {
 		o.Refusals = nil
 	}
 	o.Why = RefusalTexts(o.Refusals)
-	usable := slices.DeleteFunc(slices.Clone(o.Heirs), func(n string) bool { return p.describeServiceGap(n, p.Without) != "" })
-	o.Heirs = slices.Concat(usable, without(o.Heirs, usable))
+	logEnd := func(a Answer) wal.LSN { return a.Position.LSN }
+	o.Heirs = q.rank(o.Heirs, logEnd)
+	o.Able = q.rank(o.Able, logEnd)
 	return o
+}
+
+// rank orders nodes that have answered by [Ranking]. Their answers are newer than their heartbeats.
+// progress returns the position by which a node counts as far behind.
+func (q *takeoverEval) rank(nodes []string, progress func(Answer) wal.LSN) []string {
+	r := Ranking{PreferZone: q.PreferZone, Members: q.Members, Service: q.Stands[q.Without].Service}
+	return r.Order(nodes, func(n string) Beat {
+		b := q.Beats[n]
+		b.SetCondition(q.condition(n))
+		b.Service = q.Stands[n].Service
+		b.Position.LSN = progress(q.answers[n])
+		return b
+	})
 }
 
 // serviceMismatches compares the Service of each standby with the active's. It looks both ways,
@@ -257,6 +279,8 @@ func (q *takeoverEval) tokenBlocker() *Refusal {
 		fact = "there is no quorum yet: " + strings.Join(waiting, "; ")
 	}
 	switch {
+	case slices.ContainsFunc(missing, q.isLate):
+		return newRefusal(ReasonNoQuorum, fact+": "+q.describeLateness(missing), remedyLateVoters)
 	case len(missing) > 0:
 		return newRefusal(ReasonNoQuorum, fact, "start "+strings.Join(missing, ", "))
 	case len(faulty) > 0:
@@ -399,9 +423,14 @@ func (q *takeoverEval) autoFailoverBlocker(node string) *Refusal {
 	case s.Full: // it would be elected, but only to serve reads
 		return Condition{Full: true}.CheckLead(node, ByHandOver, false)
 	}
-	if why := q.electionBlocker(node); why != nil {
-		return why
-	}
+	return q.checkInTime(node, func(q *takeoverEval) *Refusal {
+		return cmp.Or(q.electionBlocker(node), q.commitBlocker(node))
+	})
+}
+
+// commitBlocker returns the reason why node could not commit writes once it is elected, or nil.
+func (q *takeoverEval) commitBlocker(node string) *Refusal {
+	s := q.Stands[node]
 	next := q.decisionInput(node, s.Next)
 	next.Shrink, next.AllowDataLoss = s.Shrink, s.Consents != ""
 	if !Decide(next).Allowed {

@@ -77,6 +77,8 @@ func TestTakeOver(t *testing.T) {
 		{"a full disk", func(p *TakeoverInput) { set(p, "b", func(s *FailoverStatus) { s.Full = true }) }, "", "b", "its disk is full"},
 		{"asynchronous", async, "", "", "promoting b could lose acknowledged writes"},
 		{"asynchronous, with consent", func(p *TakeoverInput) { async(p); set(p, "b", func(s *FailoverStatus) { s.Consents = "2 records" }) }, "b", "", ""},
+		{"the witness answers too late", lateWitness, "", "b", "w answers b after 450 ms, which is too late for a vote; shorten"},
+		{"the witness is too late for the survey", func(p *TakeoverInput) { lateWitness(p); gone(p, "w") }, "", "", "2 required: w answers a after 450 ms"},
 		{"a lagged standby alone", func(p *TakeoverInput) { set(p, "b", func(s *FailoverStatus) { s.Lagged = true }) }, "b", "b", ""},
 	} {
 		p := pair()

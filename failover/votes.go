@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // This file implements both sides of a poll (pre-vote): the candidate's and the voter's.
@@ -23,33 +24,52 @@ func (d *Detector) ownPoll() Poll {
 	return c
 }
 
-// isBetterCandidate reports whether x is a better candidate than y. The criteria are, in order: hot
-// rather than lagged, free disk space, the last active's Service, a healthy application, a disk
-// that is not slow, not far behind, the preferred zone, higher priority, and name.
-func (d *Detector) isBetterCandidate(x, y Poll) bool {
-	no := func(b bool) int {
-		if b {
-			return 1
-		}
-		return 0
-	}
-	far := func(a, b Poll) int { return no(a.LSN+maxCandidateLag < b.LSN) }
-	return cmp.Or(
-		cmp.Compare(no(x.Lagged), no(y.Lagged)),
-		cmp.Compare(no(x.Full), no(y.Full)),
-		cmp.Compare(no(x.Limited), no(y.Limited)),
-		cmp.Compare(no(x.Sick != ""), no(y.Sick != "")),
-		cmp.Compare(no(x.Slow), no(y.Slow)),
-		cmp.Compare(far(x, y), far(y, x)),
-		cmp.Compare(no(x.Zone != d.o.PreferZone), no(y.Zone != d.o.PreferZone)),
-		cmp.Compare(y.Priority, x.Priority),
-		cmp.Compare(x.Candidate, y.Candidate),
-	) < 0
+func (d *Detector) ranking() Ranking {
+	return Ranking{PreferZone: d.o.PreferZone, Members: d.self.Members}
 }
 
-// pollTimeout returns how long a candidate waits for votes: two round trips, each of which may take
-// a fifth of Suspect.
-func (o DetectorOptions) pollTimeout() Mono { return 2 * max(o.Interval, o.Suspect/5) }
+// rank orders data nodes, which may include this one, by their heartbeats.
+func (d *Detector) rank(nodes []string) []string {
+	return d.ranking().Order(nodes, func(n string) Beat {
+		if n == d.o.Node {
+			return d.self.Beat
+		}
+		return d.peers[n].beat
+	})
+}
+
+// outranks reports whether this node is a better candidate than the peer that has sent p.
+func (d *Detector) outranks(p Poll) bool {
+	r := d.ranking()
+	own := r.successorOf(d.ownPoll(), d.self.Beat)
+	other := r.successorOf(p, d.peers[p.Candidate].beat)
+	return r.order([]successor{own, other})[0] == d.o.Node
+}
+
+// pollTimeout returns how long a candidate waits for votes. A vote travels in the answer to a
+// heartbeat, so it counts for as long as such an answer could give a lease (R30).
+func (o DetectorOptions) pollTimeout() Mono { return max(o.Lease, 2*max(o.Interval, o.Suspect/5)) }
+
+// describePollTimeout returns why the poll that has just timed out has failed.
+func (d *Detector) describePollTimeout() string {
+	late := slices.DeleteFunc(d.tallyVotes().voters, func(n string) bool { return !d.awaitsVote(n) })
+	if len(late) == 0 {
+		return noMajority
+	}
+	return fmt.Sprintf("%s did not vote within %d ms; %s",
+		strings.Join(late, ", "), d.o.pollTimeout().Milliseconds(), remedyLateVoters)
+}
+
+// awaitsVote reports whether a voter is not suspected, and has not answered the present poll.
+func (d *Detector) awaitsVote(voter string) bool {
+	_, voted := d.election.votes[voter]
+	return !voted && !d.peers[voter].suspected
+}
+
+func (d *Detector) tallyVotes() tally {
+	supports := func(n string) bool { return d.election.votes[n].Support }
+	return d.self.Members.tally(d.o.Node, d.all, d.self.Away, supports)
+}
 
 func (d *Detector) requestVotes() {
 	e := &d.election
@@ -72,12 +92,12 @@ func (d *Detector) onVote(v Voted) {
 // as the old active.
 func (d *Detector) countVotes() {
 	e := &d.election
-	t := d.self.Members.tally(d.o.Node, slices.Concat(d.o.Nodes, d.o.Witnesses), d.self.Away, func(n string) bool { return e.votes[n].Support })
+	t := d.tallyVotes()
 	open, reason, wait := 0, "", Mono(0)
 	for _, n := range t.voters {
 		v, voted := e.votes[n]
 		switch {
-		case !voted && !d.peers[n].suspected:
+		case d.awaitsVote(n):
 			open++
 		case voted && !v.Support:
 			if text := n + ": " + v.Reason; reason == "" || text < reason {
@@ -157,7 +177,7 @@ func (d *Detector) Judge(p Poll) Vote {
 	if against == reasonHotStandby {
 		return no("it is a hot standby, the candidate a lagged one")
 	}
-	if e := d.election; (e.polling || e.promoting) && d.isBetterCandidate(d.ownPoll(), p) {
+	if e := d.election; (e.polling || e.promoting) && d.outranks(p) {
 		return no("it is a candidate itself")
 	}
 	if s := d.supported; s.candidate != p.Candidate && d.now < s.until {

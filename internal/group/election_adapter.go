@@ -97,6 +97,7 @@ func (ea *electionAdapter) heartbeatState() failover.Self {
 		Beat: failover.Beat{
 			Node:     ea.o.Name,
 			Inc:      ea.incarnation,
+			Run:      ea.voter.RunID(),
 			Role:     ea.survey.reportedRole(),
 			Epoch:    st.Epoch(),
 			Holder:   st.Holder(),

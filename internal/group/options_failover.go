@@ -70,7 +70,20 @@ func (o *Options) DetectorOptions() failover.DetectorOptions {
 }
 
 // Timeouts returns the limits of dials and elections.
-func (o *Options) Timeouts() peers.Timeouts { return peers.Timeouts{Suspect: o.Heartbeat.Suspect} }
+func (o *Options) Timeouts() peers.Timeouts {
+	return peers.Timeouts{Suspect: o.Heartbeat.Suspect, Lease: o.Failover.Lease}
+}
+
+// maxElectionRoundTrip returns the longest round trip at which a promotion gets its answers, and
+// the token log keeps a leader. A leader pauses between heartbeats for up to a third of its
+// timeout.
+func (o *Options) maxElectionRoundTrip() time.Duration {
+	t := o.Timeouts()
+	if o.Raft == nil || o.Token != nil {
+		return t.Survey()
+	}
+	return min(t.Survey(), t.RaftElection(o.Raft.Election)*2/3)
+}
 
 // EnableQuiescing lets the idle group quiesce and share the given heartbeat rotation with other
 // groups. It has no effect if the timing settings rule that out. failover.max_loss_time does,

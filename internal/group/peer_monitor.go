@@ -15,7 +15,7 @@ import (
 )
 
 // peerMonitor draws the consequences of what this node sees of its peers outside the failure
-// detector: refused handshakes, failed seeding, and standbys that are second choice.
+// detector: refused handshakes, failed seeding, and the choice of a successor.
 type peerMonitor struct {
 	o              *Options
 	self           *nodeRole
@@ -78,8 +78,16 @@ func (pm *peerMonitor) conditionOf(peer string) failover.Condition {
 	return c
 }
 
-// isFallbackStandby reports whether a standby is drained, or lacks part of this node's service.
-func (pm *peerMonitor) isFallbackStandby(standby string) bool {
-	b, _ := pm.voter.LastHeartbeat(standby)
-	return pm.members.Get().IsDrained(b) || len(b.Service.Lacks(pm.o.Service())) > 0
+// heartbeatOf returns a peer's last heartbeat, with the result of conditionOf.
+func (pm *peerMonitor) heartbeatOf(peer string) failover.Beat {
+	b, _ := pm.voter.LastHeartbeat(peer)
+	b.SetCondition(pm.conditionOf(peer))
+	return b
+}
+
+// ranking returns the rule by which this node, as the active, chooses its successor.
+func (pm *peerMonitor) ranking() failover.Ranking {
+	return failover.Ranking{
+		PreferZone: pm.o.Failover.PreferZone, Members: pm.members.Get(), Service: pm.o.Service(),
+	}
 }

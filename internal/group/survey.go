@@ -107,6 +107,7 @@ func (sv *surveyor) takeoverStatus() failover.FailoverStatus {
 		Voteless:  NonVotingReason(api.TokenStatus(sv.raft)),
 		Service:   sv.o.Service(),
 		Unreached: sv.unreachedPeers(),
+		Late:      sv.voter.LateVoters(sv.o.maxElectionRoundTrip()),
 		Stopping:  sv.o.Stopping != nil && sv.o.Stopping(),
 	}
 	s.Nodes, s.Witnesses = sv.o.NodesByRole()
@@ -218,7 +219,7 @@ func (sv *surveyor) blankStartBlocker(ctx context.Context) string {
 // takeoverInput collects the input of a failover forecast, assuming that the node named by without
 // has failed.
 func (sv *surveyor) takeoverInput(ctx context.Context, without string) failover.TakeoverInput {
-	return GatherTakeoverInput(ctx, sv.o, sv.response, sv.peers, sv.token, sv.members, without)
+	return GatherTakeoverInput(ctx, sv.o, sv.response, sv.peers, sv.token, sv.members, sv.voter, without)
 }
 
 // addForecast adds the failover forecast to a status of all nodes, and keeps it for the metrics.

@@ -52,7 +52,7 @@ func NonVotingReason(t *admin.TokenVoter) string {
 // survey that includes the witnesses. answer returns this node's own response.
 func GatherTakeoverInput(
 	ctx context.Context, o *Options, answer func() SurveyResponse, all *peers.Client,
-	token failover.Store, m *election.Members, without string,
+	token failover.Store, m *election.Members, voter *election.Voter, without string,
 ) failover.TakeoverInput {
 	own := answer()
 	p := failover.TakeoverInput{
@@ -63,6 +63,8 @@ func GatherTakeoverInput(
 		Stands:  map[string]failover.FailoverStatus{own.Node: *own.Stand},
 	}
 	p.Outdated = m.Outdated()
+	p.Beats = voter.Heartbeats()
+	p.PreferZone = o.Failover.PreferZone
 	if s, ok := token.(interface{ Away() []string }); ok {
 		p.Away = s.Away()
 	}
@@ -79,7 +81,11 @@ func GatherTakeoverInput(
 		p.Nodes = append(p.Nodes, own.Node)
 	}
 	slices.Sort(p.Nodes)
-	round, cancel := context.WithTimeout(ctx, o.Timeouts().Survey()+100*time.Millisecond)
+	var farthest time.Duration
+	for _, peer := range o.PeerNames() {
+		farthest = max(farthest, voter.UsualRoundTrip(peer))
+	}
+	round, cancel := context.WithTimeout(ctx, o.Timeouts().Forecast(farthest))
 	defer cancel()
 	read := make(chan error, 1)
 	go func() {

@@ -347,7 +347,7 @@ func (w *Witness) takeoverInput(ctx context.Context, without string) failover.Ta
 	if w.raft != nil {
 		token = w.raft
 	}
-	return group.GatherTakeoverInput(ctx, &w.o.Options, w.surveyResponse, w.peers, token, w.members, without)
+	return group.GatherTakeoverInput(ctx, &w.o.Options, w.surveyResponse, w.peers, token, w.members, w.voter, without)
 }
 
 func (w *Witness) peerHandler() http.Handler {

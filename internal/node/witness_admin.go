@@ -35,7 +35,7 @@ func (w *Witness) newAdminServer() *admin.Server {
 
 func (w *Witness) checkups(ctx context.Context, of admin.Scope) ([]admin.Checkup, error) {
 	own := func(ctx context.Context) admin.Checkup {
-		return w.o.ClusterView(w.peers).Diagnose(ctx, w.voter.Clocks)
+		return w.o.ClusterView(w.peers).Diagnose(ctx, w.voter)
 	}
 	return w.o.ClusterView(w.peers).Checkups(ctx, own, of.Local), nil
 }

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/node"
@@ -74,6 +75,8 @@ type badDay struct {
 	first, standby *host // the active at the start, and another data node
 
 	unusable sync.Map // has the nodes whose present fault keeps them out of a failover
+
+	longestPause atomic.Int64 // so far; a harm may reset it after its preparation
 }
 
 func (o *outage) runBadDay(plan BadDay) {
@@ -117,13 +120,13 @@ func (d *badDay) write() (acked int, longestPause time.Duration) {
 			if _, err = c.Do("SET", "progress", value); err == nil {
 				d.facts.acked(active, value)
 				acked++
-				longestPause = max(longestPause, time.Since(last))
+				d.longestPause.Store(max(d.longestPause.Load(), int64(time.Since(last))))
 				last = time.Now()
 			}
 		}
 		_ = c.Close()
 	}
-	return acked, max(longestPause, time.Since(last))
+	return acked, max(time.Duration(d.longestPause.Load()), time.Since(last))
 }
 
 func (d *badDay) observe() (oneCopy, noFailover time.Duration) {
@@ -269,19 +272,21 @@ func fullStandby(deleted int) func(*badDay) {
 	}
 }
 
-// tokenLeader returns the data node that leads the token log, or nil.
-func (d *badDay) tokenLeader() *host { return d.host(d.first.running().status().Token.Leader) }
+// moveTokenLeader cuts off other until leader leads the token log.
+func (d *badDay) moveTokenLeader(leader, other string) {
+	for d.first.running().status().Token.Leader != leader && d.lasts() {
+		heal := []func(){d.cut(other, d.first.name), d.cut(other, leader)}
+		d.wait(2 * time.Second)
+		callAll(heal)()
+		d.wait(time.Second)
+	}
+}
 
 // distantStandby raises the round trip to the standby, in steps of a second. In the worst case, it
 // leads the token log.
 func distantStandby(roundTrips ...time.Duration) func(*badDay) {
 	return func(d *badDay) {
-		for d.tokenLeader() != d.standby && d.lasts() {
-			heal := []func(){d.cut(witnessName, d.first.name), d.cut(witnessName, d.standby.name)}
-			d.wait(2 * time.Second)
-			callAll(heal)()
-			d.wait(time.Second)
-		}
+		d.moveTokenLeader(d.standby.name, witnessName)
 		for _, roundTrip := range roundTrips {
 			d.net.setDetour(d.standby.name, roundTrip/2-d.c.Delay)
 			d.wait(time.Second)

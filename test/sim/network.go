@@ -20,12 +20,12 @@ type network struct {
 	rng   *rand.Rand
 	noisy map[string]int // how many faults make this node's links noisy
 
-	distant string        // a node whose links have a detour
-	detour  time.Duration // in each direction
+	detours map[string]time.Duration // in each direction; a link has the longer one of its ends
 }
 
 func newNetwork(c Config) *network {
 	n := &network{rng: rand.New(rand.NewPCG(c.Seed, 0x0e7)), delay: c.Delay, jitter: c.Jitter, noisy: map[string]int{}}
+	n.detours = map[string]time.Duration{}
 	n.Network = memnet.NewNetwork(memnet.Options{Latency: n.latency, Kind: socketKind})
 	return n
 }
@@ -34,10 +34,7 @@ func newNetwork(c Config) *network {
 func (n *network) latency(from, to string) time.Duration {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	d := n.delay
-	if from == n.distant || to == n.distant {
-		d += n.detour
-	}
+	d := n.delay + max(n.detours[from], n.detours[to])
 	if n.jitter > 0 {
 		d += time.Duration(n.rng.Int64N(int64(n.jitter)))
 	}
@@ -65,7 +62,7 @@ func (n *network) noise(node string, on bool) {
 func (n *network) setDetour(node string, detour time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.distant, n.detour = node, max(detour, 0)
+	n.detours[node] = max(detour, 0)
 }
 
 // dialFrom implements node.Options.Dial.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -8,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"repld/internal/group/clocks"
+	"repld/internal/group/election"
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/doctor"
@@ -56,7 +57,7 @@ func requestCheckup(ctx context.Context, others *peers.Client, peer string) admi
 }
 
 // Diagnose checks this node's host, and its network paths to the other nodes.
-func (cl Cluster) Diagnose(ctx context.Context, clock *clocks.SkewMonitor) admin.Checkup {
+func (cl Cluster) Diagnose(ctx context.Context, voter *election.Voter) admin.Checkup {
 	mesh := cl.Peers.Mesh
 	ctx, cancel := context.WithTimeout(ctx, admin.CheckupTimeout)
 	defer cancel()
@@ -67,14 +68,14 @@ func (cl Cluster) Diagnose(ctx context.Context, clock *clocks.SkewMonitor) admin
 	}
 	present := slices.DeleteFunc(mesh.Peers(), func(p replicate.PeerStatus) bool { return cl.Record().IsOut(p.Name) })
 	paths := make([]admin.PeerLinkStats, len(present))
-	ahead := clock.Offsets()
+	ahead := voter.Clocks.Offsets()
 	for i, p := range present {
 		w := &paths[i]
 		wire := mesh.Wire(p.Name)
 		*w = admin.PeerLinkStats{
 			To:        p.Name,
 			Connected: p.Connected,
-			RTTMillis: wire.RTT.Seconds() * 1000,
+			RTTMillis: cmp.Or(voter.UsualRoundTrip(p.Name), wire.RTT).Seconds() * 1000,
 			Sent:      wire.Sent,
 			Resent:    wire.Resent,
 		}
@@ -124,7 +125,7 @@ func (rp *Reporter) checkups(ctx context.Context, of admin.Scope) ([]admin.Check
 	own := func(ctx context.Context) admin.Checkup {
 		compared := make(chan []admin.Finding, 1)
 		go func() { compared <- rp.Comparer.Diagnose(ctx) }()
-		c := rp.Cluster.Diagnose(ctx, rp.Voter.Clocks)
+		c := rp.Cluster.Diagnose(ctx, rp.Voter)
 		unwritable := func(f admin.Finding) bool { return f.Subject == "archive" }
 		if found := <-compared; !slices.ContainsFunc(c.Findings, unwritable) {
 			c.Findings = append(c.Findings, found...)

@@ -18,7 +18,7 @@ func maxRoundTrip(lease time.Duration) time.Duration {
 func (v *Voter) recordAnswer(peer string, a heartbeat.Ack, sent failover.Mono) {
 	p, now := v.peerStates.of(peer), v.o.Clock()
 	p.answered.Store(int64(sent))
-	p.roundTrip.Store(int64(now - sent))
+	p.roundTrips.record(time.Duration(now - sent))
 	lease := min(v.o.Lease, cmp.Or(a.For, v.o.Lease))
 	if time.Duration(now-sent) <= maxRoundTrip(lease) {
 		p.inTime.Store(int64(now))
@@ -34,5 +34,6 @@ func (v *Voter) Late(peer string) bool {
 
 // RoundTrip returns how long the last answer of a peer took, and how long it may take.
 func (v *Voter) RoundTrip(peer string) (took, limit time.Duration) {
-	return time.Duration(v.peerStates.of(peer).roundTrip.Load()), maxRoundTrip(v.o.Lease)
+	took, _ = v.peerStates.of(peer).roundTrips.measure()
+	return took, maxRoundTrip(v.o.Lease)
 }

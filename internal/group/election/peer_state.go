@@ -44,8 +44,8 @@ type peerState struct {
 	refused  atomic.Int64                  // when a dial last showed that its process had ended
 	silences silences
 
-	roundTrip atomic.Int64 // of its last answer
-	inTime    atomic.Int64 // when its last answer arrived that was in time for the lease
+	roundTrips roundTrips
+	inTime     atomic.Int64 // when its last answer arrived that was in time for the lease
 }
 
 func (t *peerStates) of(peer string) *peerState {

@@ -475,6 +475,14 @@ func (v *Voter) EachLastHeartbeat(yield func(failover.Beat)) {
 	}
 }
 
+// Heartbeats returns the newest heartbeat of each node, including this one.
+func (v *Voter) Heartbeats() map[string]failover.Beat {
+	own := v.o.Node.Self().Beat
+	all := map[string]failover.Beat{own.Node: own}
+	v.EachLastHeartbeat(func(b failover.Beat) { all[b.Node] = b })
+	return all
+}
+
 // AwaitMaintenance waits until a peer reports that it has persisted m or a newer setting. It
 // returns false if ctx is done first.
 func (v *Voter) AwaitMaintenance(ctx context.Context, peer string, m failover.Maintenance) bool {

@@ -30,3 +30,20 @@ func TestTimeoutsFollowSuspect(t *testing.T) {
 		}
 	}
 }
+
+// R30: a promotion and the token log allow for each round trip that sustains the lease.
+func TestTimeoutsFollowLease(t *testing.T) {
+	for _, lease := range []time.Duration{500 * time.Millisecond, time.Second, maxNetworkLease} {
+		limits, roundTrip := Timeouts{Suspect: lease, Lease: lease}, lease*4/5
+		for name, c := range map[string]struct{ got, least time.Duration }{
+			"survey":   {limits.Survey(), roundTrip},
+			"election": {limits.RaftElection(0), roundTrip * 3 / 2},
+			"token":    {limits.Steps().Token, 3 * roundTrip},
+			"forecast": {limits.Forecast(roundTrip), 3 * roundTrip},
+		} {
+			if c.got < c.least {
+				t.Errorf("lease %v: the limit of the %s is %v, want %v", lease, name, c.got, c.least)
+			}
+		}
+	}
+}

@@ -35,12 +35,12 @@ type SourceOptions struct {
 	Peers  *peers.Client
 	Hooks  *hooks.Runner // the target's hooks are assumed to have the same timeout
 
-	Active       func() bool
-	Suspected    func(node string) bool
-	Condition    func(node string) failover.Condition // as in the node's last heartbeat
-	SecondChoice func(node string) bool               // chosen only if no other is ready
-	Survey       func(ctx context.Context, without string) failover.TakeoverInput
-	Logger       *slog.Logger
+	Active    func() bool
+	Suspected func(node string) bool
+	Heartbeat func(node string) failover.Beat // the last one
+	Ranking   func() failover.Ranking
+	Survey    func(ctx context.Context, without string) failover.TakeoverInput
+	Logger    *slog.Logger
 }
 
 // Source is the active's side of a switchover.
@@ -211,13 +211,13 @@ func (h *Source) targetSyncSet(node string) wal.SyncSet {
 // targets returns the standbys that can take over on an occasion, best first. If there is none, it
 // returns at least one refusal.
 func (h *Source) targets(on failover.Occasion) ([]string, []failover.Refusal) {
-	var all []standby
+	all := map[string]standby{}
 	for _, s := range h.o.Sender.Standbys() {
 		if s.Purpose == replicate.Follow {
-			all = append(all, standby{s, h.o.Condition(s.Name), h.o.SecondChoice(s.Name)})
+			all[s.Name] = standby{s, h.o.Heartbeat(s.Name)}
 		}
 	}
-	targets, refusals := rankTargets(all, on)
+	targets, refusals := rankTargets(all, h.o.Ranking(), on)
 	if len(targets)+len(refusals) == 0 {
 		refusals = append(refusals, refusal.New(failover.ReasonNotReady, "no standby is connected and in sync", "see replctl status"))
 	}
