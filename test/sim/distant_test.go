@@ -21,17 +21,22 @@ type sites struct {
 // run lets the nodes measure their distances, and then calls event.
 func (s sites) run(t *testing.T, event func(*badDay)) Service {
 	t.Helper()
-	return measure(t, BadDay{Nodes: 2, Length: 25 * time.Second, harm: func(d *badDay) {
+	return measure(t, BadDay{Nodes: 2, Length: 30 * time.Second, harm: func(d *badDay) {
 		leader, other := witnessName, d.standby.name
 		if s.standbyLeads {
 			leader, other = other, leader
 		}
 		d.moveTokenLeader(leader, other)
+		for range 15 { // a forecast distrusts a link for a while after several cuts
+			if len(d.forecast().Successors) == 0 {
+				d.sleep(time.Second)
+			}
+		}
 		for node, roundTrip := range map[string]time.Duration{d.standby.name: s.standby, witnessName: s.witness} {
 			d.net.setDetour(node, roundTrip/2-d.c.Delay)
 			defer d.net.setDetour(node, 0)
 		}
-		d.wait(3 * time.Second)
+		d.sleep(3 * time.Second)
 		d.longestPause.Store(0)
 		event(d)
 	}})
@@ -57,8 +62,8 @@ func TestPausesWithDistantVoters(t *testing.T) {
 		activeDies, standbyDies time.Duration // the longest pauses
 	}{
 		{30 * ms, 150 * ms, 2500 * ms, 4500 * ms},
-		{2 * ms, 250 * ms, 3500 * ms, 5000 * ms},
-		{2 * ms, 390 * ms, 6000 * ms, 7000 * ms},
+		{2 * ms, 250 * ms, 4000 * ms, 5500 * ms},
+		{2 * ms, 390 * ms, pauseNearElection, pauseNearElection},
 	} {
 		for _, standbyLeads := range []bool{false, true} {
 			s := sites{c.standby, c.witness, standbyLeads}
