@@ -18,7 +18,7 @@ import (
 // record the smaller sync set (R6), and for one election if the standby has led the token log.
 func TestStandbyDeathWithDistantWitness(t *testing.T) {
 	const roundTrip = 150 * time.Millisecond
-	limits := map[string]time.Duration{"witness": roundTrip * 11 / 2, "standby": roundTrip * 8}
+	limits := map[string]time.Duration{"witness": roundTrip * 13 / 2, "standby": roundTrip * 10}
 	for leader, limit := range limits {
 		t.Run(leader, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -74,7 +74,7 @@ func pauseAtStandbyDeath(t *testing.T, roundTrip time.Duration, standbyLeads boo
 	time.Sleep(2 * time.Second)
 	a.mustSet("before")
 	c.network.reject(active, standby)
-	c.network.reject("w", standby)
+	c.network.isolate("w", standby) // as behind a proxy, the witness gets no proof
 	began := time.Now()
 	a.mustSet("after")
 	return time.Since(began)
