@@ -62,8 +62,8 @@ sync:
   # If too few standbys respond, block stops writes and shrink drops the unresponsive standbys.
   # shrink needs a shared token store, and is the default with such a store and one standby.
   policy: block
-  # For shrink, how long writes wait for a standby. Default: not at all if its process has ended,
-  # otherwise half of limits.commit_timeout.
+  # For shrink, how long writes wait for a standby. Default: only until the token has the change
+  # if its process has ended, otherwise half of limits.commit_timeout.
   # shrink_after: 5s
 
 # The token (leader lock) determines which node may write.
