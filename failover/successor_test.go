@@ -89,3 +89,13 @@ func TestAllChooseOneSuccessor(t *testing.T) {
 		}
 	}
 }
+
+// R30: a rival may not know that it is drained, so that must not decide between two candidates.
+func TestRivalsCompareOnlyTheirPolls(t *testing.T) {
+	d := &Detector{peers: map[string]*peerView{"c": {beat: Beat{Node: "c", Run: "drained"}}}}
+	d.o.Node, d.self.Beat.Node = "b", "b"
+	d.self.Members = &Members{Intent: Intent{Drained: map[string]string{"c": "drained"}}}
+	if d.outranks(Poll{Candidate: "c", Priority: 10}) || !d.outranks(Poll{Candidate: "c"}) {
+		t.Error("b and c do not agree on who is the better candidate")
+	}
+}

@@ -38,12 +38,11 @@ func (d *Detector) rank(nodes []string) []string {
 	})
 }
 
-// outranks reports whether this node is a better candidate than the peer that has sent p.
+// outranks reports whether this node is a better candidate than the peer that has sent p. It uses
+// only the two polls, so that both agree, whatever else they know and whichever release they run.
+// Otherwise each could refuse the other for good.
 func (d *Detector) outranks(p Poll) bool {
-	r := d.ranking()
-	own := r.successorOf(d.ownPoll(), d.self.Beat)
-	other := r.successorOf(p, d.peers[p.Candidate].beat)
-	return r.order([]successor{own, other})[0] == d.o.Node
+	return d.ranking().order([]successor{{Poll: d.ownPoll()}, {Poll: p}})[0] == d.o.Node
 }
 
 // pollTimeout returns how long a candidate waits for votes. A vote travels in the answer to a

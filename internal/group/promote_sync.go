@@ -17,7 +17,8 @@ const (
 	// standbyAnswerTimeout is how long a lower k waits for standbys that are not yet suspected.
 	standbyAnswerTimeout = 500 * time.Millisecond
 
-	lastingSyncChange = "for a lasting change, set sync.k on every node and restart them in turn"
+	lastingSyncChange = "for a lasting change, set sync.k on every node and restart them in turn " +
+		"(with 0, a failover loses writes, and is automatic only with failover.max_loss_records)"
 )
 
 // setSync changes k on the node that is already the active. In a dry run it changes nothing.

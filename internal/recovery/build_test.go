@@ -65,7 +65,8 @@ func TestSpaceCheckCountsUnflushedRecords(t *testing.T) {
 		l, disk := testlog.New(t, time.Unix(1, 0)), faultfs.NewDisk()
 		for i := range 4 * batchFrames {
 			key := make([]byte, 500)
-			_, _ = rand.NewChaCha8([32]byte{byte(i % keys), byte(i % keys >> 8)}).Read(key) // never fails
+			random := rand.NewChaCha8([32]byte{byte(i % keys), byte(i % keys >> 8)})
+			_, _ = random.Read(key) // never fails
 			l.Add(time.Unix(1, 0), testlog.Set(string(key)))
 		}
 		disk.SetCapacity(5 * batchFrames * l.Frames[batchFrames].Size() / 2)

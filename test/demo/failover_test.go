@@ -88,7 +88,8 @@ func (d *failoverDemo) failOver(fail func(), what string) time.Duration {
 	return pause
 }
 
-// resumeOldActive sends a write to the frozen node, on a port that does not forward, and resumes it.
+// resumeOldActive sends a write to the frozen node, on a port that does not forward, and resumes
+// it.
 func (d *failoverDemo) resumeOldActive() {
 	title("The frozen node resumes, unaware that it was replaced")
 	old := d.standby

@@ -195,8 +195,8 @@ func (r *round) put(t *kv.Txn, w keyWrite) (skipped bool, _ error) {
 	return false, t.PutKeyCopy(w.copy)
 }
 
-// write writes a record of about so many rows and bytes, unless the run is a plan. key is its first,
-// and its only one if it exceeds [kv.PartBytes].
+// write writes a record of about so many rows and bytes, unless the run is a plan. key is its
+// first, and its only one if it exceeds [kv.PartBytes].
 func (r *round) write(ctx context.Context, key []byte, rows, size int, fn func(*kv.Txn) error) error {
 	r.pace.yield(ctx)
 	if r.req.Plan {

@@ -60,7 +60,8 @@ func (s *Service) Restore(
 		}),
 	}
 	err := r.buildAndCopy(ctx, progress)
-	if s.o.History.Archived == nil && (err != nil || req.Plan || r.result.Differs > 0) { // a command follows
+	commandFollows := err != nil || req.Plan || r.result.Differs > 0
+	if s.o.History.Archived == nil && commandFollows {
 		s.hold.release(resumeTime)
 	} else {
 		s.hold.release(0)

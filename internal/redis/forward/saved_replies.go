@@ -13,8 +13,8 @@ const (
 	// MaxSavedReply is the length above which a reply is not saved. It is small, because its copies
 	// take their memory without waiting for it.
 	MaxSavedReply = 8 << 20
-	// MaxSavedReads limits the replies to the reads of one request, which are copied into the log only
-	// because a write follows them. Copying so much costs far less than another commit.
+	// MaxSavedReads limits the replies to the reads of one request, which are copied into the log
+	// only because a write follows them. Copying so much costs far less than another commit.
 	MaxSavedReads = 32 << 10
 	// replyMargin is how much longer than the standby's wait for an active a saved reply is kept.
 	// It covers the time until the standby notices that an answer is lost.

@@ -47,9 +47,9 @@ func (a attempt) cause() any {
 func (a attempt) waitedForActive() bool { return a.link == nil || a.sent }
 
 // forwardCommands forwards the commands up to end, which [forwarder.planRequest] has returned, and
-// writes their replies. It returns true if this node has become the active; s.batch.next is then the first
-// unanswered command. It returns early after a full answer, if much output is pending, or if a
-// blocking command must be sent again.
+// writes their replies. It returns true if this node has become the active; s.batch.next is then
+// the first unanswered command. It returns early after a full answer, if much output is pending, or
+// if a blocking command must be sent again.
 func (f *forwarder) forwardCommands(ctx context.Context, end int) (here bool) {
 	s := f.s
 	f.request.begin()

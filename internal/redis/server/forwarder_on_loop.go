@@ -123,7 +123,8 @@ func (f *forwarder) isSimpleRequest() bool {
 	case s.batch.mayTakeFromKey(): // no earlier reply may wait with it
 		return s.out.Len() == 0 && s.batch.peek().size <= maxLoopRequest && f.planRequest() == 1
 	}
-	size := s.out.Len() + s.tx.bytes // earlier replies wait for the answer, and must not delay reading it
+	// Earlier replies wait for the answer, and must not delay reading it.
+	size := s.out.Len() + s.tx.bytes
 	for i := range s.batch.entries {
 		e := &s.batch.entries[i]
 		if size += e.size; e.cmd == nil || e.mayBlock || e.cmd.IsWait() || e.cmd.Has(commands.Unbatched) {

@@ -93,13 +93,15 @@ func (p *requestPlan) mayJoin(e *batchEntry) bool {
 	return e.cmd != nil && e.size <= neverRefused && p.s.accepts(e)
 }
 
-// mayFollowOwnTransaction reports whether the request may go on after the EXEC with which it begins.
+// mayFollowOwnTransaction reports whether the request may go on after the EXEC with which it
+// begins.
 func (p *requestPlan) mayFollowOwnTransaction() bool {
 	tx := &p.s.tx
 	return p.mixes && tx.local == 0 && (tx.writes || !p.hasEffects(p.first))
 }
 
-// addLocal adds a command that needs no active, if it is harmless to run it after those that follow.
+// addLocal adds a command that needs no active, if it is harmless to run it after those that
+// follow.
 func (p *requestPlan) addLocal(e *batchEntry) int {
 	switch name := e.cmd.Name; {
 	case !p.mixes || e == p.first:
@@ -114,8 +116,8 @@ func (p *requestPlan) addLocal(e *batchEntry) int {
 	return 1
 }
 
-// addTransaction adds the commands from MULTI to EXEC if all have arrived, and none of them concerns
-// the connection. The session queues any other transaction.
+// addTransaction adds the commands from MULTI to EXEC if all have arrived, and none of them
+// concerns the connection. The session queues any other transaction.
 func (p *requestPlan) addTransaction(rest []batchEntry) int {
 	if !p.mixes || p.watches || p.s.tracker.cachingOverride {
 		return 0

@@ -151,7 +151,8 @@ func (f *forwarder) appendCommands(b []byte, end int) []byte {
 	return b
 }
 
-// relayReply answers the commands up to [forwarder.nextResult], to which the active has given reply.
+// relayReply answers the commands up to [forwarder.nextResult], to which the active has given
+// reply.
 func (f *forwarder) relayReply(reply []byte) {
 	s := f.s
 	for s.batch.peek().isQueued() {

@@ -138,7 +138,8 @@ func TestLostPushAddsJobOnce(t *testing.T) {
 	}
 }
 
-// R21: pushes and their messages travel in one request. Before state version 6, that saves no reply.
+// R21: pushes and their messages travel in one request. Before state version 6, that saves no
+// reply.
 func TestLostAnswerToAnnouncedPushes(t *testing.T) {
 	for version, want := range map[int][]string{
 		layout.PositionVersion5: {"-" + unknownWrite, ":0", "-" + unknownWrite, ":0"},
