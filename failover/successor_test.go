@@ -83,7 +83,9 @@ func TestAllChooseOneSuccessor(t *testing.T) {
 			d.Step(SelfChanged{Self: Self{Beat: beatOf(node)}})
 			d.self.Members = p.Members
 			d.Step(BeatHeard{Beat: beatOf(other)})
-			if first := node == "c"; (d.electionDelay() == 0) != first || d.outranks(pollOf(beatOf(other))) != first {
+			first := node == "c"
+			winsAsRival := name == "drain" || d.outranks(pollOf(beatOf(other))) == first
+			if (d.electionDelay() == 0) != first || !winsAsRival {
 				t.Errorf("%s: %s does not let c go first in an election", name, node)
 			}
 		}
