@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -163,9 +164,9 @@ func (m *keyModel) makeMistake() {
 // R24, R37: whatever interrupts a restore of keys, each key is whole or missing at all times, and
 // ends with the client's value or the target's. No other key changes.
 func TestRestoreKeysModel(t *testing.T) {
-	first, runs := seed.Seed(t), uint64(30)
-	if testing.Short() {
-		runs = 3
+	first, runs := seed.Seed(t), uint64(4)
+	if os.Getenv("NIGHTLY") != "" {
+		runs = 30
 	}
 	for i := range runs {
 		bubble.Test(t, func(t *testing.T) {

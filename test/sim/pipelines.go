@@ -67,6 +67,7 @@ func (p *pipeliner) draw(list *numberList) (steps []step) {
 		default:
 			steps = append(steps,
 				step{args: []string{"LPOS", list.key, n}},
+				step{args: []string{"REPLD.RECEIPT", "LREM", list.key, "0", n}, want: "0"},
 				step{args: slices.Concat(script, []string{"LREM", list.key, "0", n}), want: "0"},
 				step{args: slices.Concat(script, push), appends: true})
 		}
@@ -81,7 +82,7 @@ func (p *pipeliner) exchange(c *respclient.Conn, list *numberList) bool {
 	for _, s := range steps {
 		b += respclient.Encode(s.args...)
 	}
-	broken, readLost := c.Send(b), false
+	broken, receiptLost := c.Send(b), false
 	for _, s := range steps {
 		var got []string
 		err := broken
@@ -101,14 +102,14 @@ func (p *pipeliner) exchange(c *respclient.Conn, list *numberList) bool {
 		switch {
 		case s.appends:
 			list.outcomes = append(list.outcomes, outcome)
-			if readLost && err == nil {
+			if receiptLost && err == nil {
 				p.l.count(func(s *Stats) { s.Recovered++ })
 			}
-			readLost = false
+			receiptLost = false
 		case err == nil && got[0] != s.want:
 			p.l.facts.fail("R21", "%s answers %q with %q, want %q", p.node, s.args, got[0], s.want)
-		case s.args[0] == "LPOS":
-			readLost = outcome == history.Unknown
+		case s.args[0] == "REPLD.RECEIPT": // no other reply shows that an answer was lost
+			receiptLost = outcome == history.Unknown
 		}
 	}
 	return broken == nil

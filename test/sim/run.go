@@ -60,7 +60,7 @@ type Stats struct {
 	Stuck         int // promotions that had to allow data loss although nothing was lost
 	Discarded     int // committed writes discarded by a promotion and quarantined
 	Dozed         int // nodes that dozed while clients were idle
-	// Scripts that were answered although the read before them lost its reply.
+	// Scripts that were answered although the receipt before them was lost.
 	Recovered int
 	Healed    time.Duration // longest time from the last fault to health
 

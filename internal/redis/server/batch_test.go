@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/kv/layout"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -33,7 +34,8 @@ func (b *recordCounter) Submit(ctx context.Context, fn func(backend.Sequence) er
 func TestBatchEndsWithLargeRecords(t *testing.T) {
 	direct, remote := &recordCounter{fakeBackend: newFake(t)}, &recordCounter{fakeBackend: newFake(t)}
 	_, directPath := startServer(t, Options{Backend: direct})
-	f, _, remotePath := standby(t, 30*time.Second)
+	// Without saved replies, so that the active itself reports the unknown outcomes.
+	f, _, remotePath := standbyOfVersion(t, 30*time.Second, layout.PositionVersion5)
 	f.set(false, activeNodeOf(t, Options{Backend: remote}))
 	value := strings.Repeat("v", 1<<20)
 	var lines, want, unknown []string

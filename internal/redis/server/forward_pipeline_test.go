@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,7 +15,6 @@ import (
 
 	"repld/internal/redis/forward"
 	"repld/test/support/seed"
-	"repld/test/support/testenv"
 	"repld/wal"
 )
 
@@ -93,9 +93,13 @@ func (p *forwardingPair) failLinks(r *rand.Rand) {
 // R21: wherever its links fail, a pipeline has the replies and effects that it has on the active.
 // Only a message may be lost, and none arrives twice.
 func TestForwardedPipelineModel(t *testing.T) {
-	base := seed.Seed(t)
-	for run := range testenv.Size(150, 1500) {
+	base, runs := seed.Seed(t), 100
+	if os.Getenv("NIGHTLY") != "" {
+		runs = 1500
+	}
+	for run := range runs {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
+			t.Parallel()
 			r := rand.New(rand.NewPCG(base, uint64(run)))
 			p := newForwardingPairOf(t, Options{MaxBatch: 1 + r.IntN(12)}, Options{MaxBatch: 1 + r.IntN(40)})
 			_, path := startServer(t, Options{Backend: newFake(t)})
