@@ -60,7 +60,7 @@ func TestRestoreKeysPrintsItsNextStep(t *testing.T) {
 
 	c.do("FLUSHALL")
 	plan = c.shell(n, c.find(c.shell(n, resume, 5), printedRestore), 0)
-	c.shell(n, c.find(plan, printedRestore), 0)
+	c.find(c.shell(n, c.find(plan, printedRestore), 3), `outdated +0 +"user:3"`) // it was "new"
 	c.expect("4", "DBSIZE")
 	c.shell(n, "replctl restore --keys 'usr:*' --before CLEAR", 3)
 }

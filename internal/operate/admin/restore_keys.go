@@ -129,6 +129,7 @@ func (c *KeyCounts) Add(v KeyVerdict) {
 		c.Written++
 	case KeyDeleted:
 		c.Deleted++
+	case KeyOutdated: // such a key has another verdict too
 	}
 }
 
