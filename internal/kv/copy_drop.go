@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"maps"
 	"slices"
 
 	"repld/internal/kv/layout"
@@ -39,17 +38,21 @@ func (t *Txn) dropClientResults(limit int) (more bool, err error) {
 // clientResultIDs returns the ids that are not reserved of all results in flight, and of applied
 // ones until it has limit.
 func (t *Txn) clientResultIDs(limit int) ([]string, error) {
-	inFlight := t.q.overlay.results.byID
-	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(inFlight)), func(id string) bool {
-		return inFlight[id].deleted || IsReservedResultID([]byte(id))
-	})
+	var ids []string
+	for p := range t.q.overlay.results.latest {
+		if !p.deleted && !IsReservedResultID([]byte(p.id)) {
+			ids = append(ids, p.id)
+		}
+	}
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
 	if err := t.q.s.DrainBuffer(); err != nil {
 		return nil, err
 	}
 	for _, rows := range clientResultRanges() {
 		it := t.q.reader.scan(rows, 1)
 		for len(ids) < limit && it.Next() {
-			if _, changed := inFlight[string(it.Name())]; !changed {
+			if t.q.overlay.results.get(it.Name()) == nil {
 				ids = append(ids, string(it.Name()))
 			}
 		}

@@ -8,7 +8,6 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"repld/internal/kv/layout"
-	"repld/wal"
 )
 
 // txnResult is the result of an idempotent write that the current record stores or deletes.
@@ -17,45 +16,6 @@ type txnResult struct {
 	result  Result
 	deleted bool
 	created bool // there was no result for id
-}
-
-// pendingResult is the latest in-flight change to the result for one ID.
-type pendingResult struct {
-	txnResult
-	lsn wal.LSN
-}
-
-// resultOverlay holds the in-flight results of idempotent writes. There are few of them, so they
-// are copied.
-type resultOverlay struct {
-	byID     map[string]pendingResult
-	inflight []inflightResult // in LSN order
-	slots    slotExpiries     // also of applied records
-}
-
-type inflightResult struct {
-	lsn wal.LSN
-	id  string
-}
-
-func (o *resultOverlay) add(lsn wal.LSN, list []txnResult) {
-	for _, x := range list {
-		o.byID[x.id] = pendingResult{x, lsn}
-		o.inflight = append(o.inflight, inflightResult{lsn, x.id})
-		o.slots.update(&x)
-	}
-}
-
-func (o *resultOverlay) dropUpTo(lsn wal.LSN) {
-	n := 0
-	for ; n < len(o.inflight) && o.inflight[n].lsn <= lsn; n++ {
-		if p := o.byID[o.inflight[n].id]; p.lsn == o.inflight[n].lsn {
-			delete(o.byID, p.id)
-		}
-	}
-	if n > 0 {
-		o.inflight = append(o.inflight[:0], o.inflight[n:]...)
-	}
 }
 
 // IdempotentResult returns the stored result of the idempotent write with the given ID. ok is false
@@ -68,7 +28,7 @@ func (t *Txn) IdempotentResult(id []byte) (r Result, ok bool, err error) {
 	if own := t.ownResult(id); own != nil {
 		return own.result, !own.deleted, nil
 	}
-	if p, ok := t.q.overlay.results.byID[string(id)]; ok {
+	if p := t.q.overlay.results.get(id); p != nil {
 		return p.result, !p.deleted, nil
 	}
 	if err := t.q.s.acquire(); err != nil {
@@ -110,13 +70,14 @@ func (t *Txn) ownResult(id []byte) *txnResult {
 	return nil
 }
 
-// resultExpiry returns the expiry time of the result for id, if there is one.
-func (t *Txn) resultExpiry(id []byte) (at int64, present bool, err error) {
-	if at, cached := t.q.overlay.results.slots[string(id)]; cached && t.ownResult(id) == nil {
-		return at, true, t.err
+// replacedResult returns the result for id, possibly without its Reply. It is marked as deleted if
+// there is none.
+func (t *Txn) replacedResult(id []byte) (txnResult, error) {
+	if p := t.q.overlay.results.byID[string(id)]; p != nil && t.ownResult(id) == nil {
+		return p.txnResult, t.err
 	}
 	r, present, err := t.IdempotentResult(id)
-	return r.ExpireAt, present, err
+	return txnResult{id: string(id), result: r, deleted: !present}, err
 }
 
 // PutIdempotentResult stores r as the result for id.
@@ -127,21 +88,19 @@ func (t *Txn) PutIdempotentResult(id []byte, r Result) error {
 	if r.Request != 0 {
 		_ = t.requireVersion(layout.PositionVersion6, "a reply slot") // errors are sticky
 	}
-	old, present, err := t.resultExpiry(id)
+	old, err := t.replacedResult(id)
 	if err != nil {
 		return err
 	}
-	indexed := present && old == r.ExpireAt
-	if present && !indexed {
-		t.payload.AppendResultOp(layout.KindDelete, layout.ResultExpiryRow(old, id), nil)
+	indexed := !old.deleted && old.result.ExpireAt == r.ExpireAt
+	if !old.deleted && !indexed {
+		t.payload.AppendResultOp(layout.KindDelete, layout.ResultExpiryRow(old.result.ExpireAt, id), nil)
 	}
-	value := layout.AppendResult(nil, r)
-	t.payload.AppendResultOp(layout.KindSet, layout.ResultRow(id), value)
+	r.Reply = t.payload.SetResult(id, r)
 	if !indexed {
 		t.payload.AppendResultOp(layout.KindSet, layout.ResultExpiryRow(r.ExpireAt, id), []byte{})
 	}
-	r.Reply = value[len(value)-len(r.Reply):]
-	t.results = append(t.results, txnResult{id: string(id), result: r, created: !present})
+	t.results = append(t.results, txnResult{id: old.id, result: r, created: old.deleted})
 	return nil
 }
 
@@ -173,10 +132,9 @@ func (t *Txn) Changed() bool { return t.err == nil && t.payload.N > 0 }
 // by a record in flight. They are only candidates: DropExpiredResult checks again.
 func (q *Evaluator) ExpiredResults(now time.Time, limit int) ([][]byte, error) {
 	ids, err := q.scanExpired(&q.work.results, now, limit, func(id []byte) bool {
-		_, inFlight := q.overlay.results.byID[string(id)]
-		return !inFlight
+		return q.overlay.results.get(id) == nil
 	})
-	for _, p := range q.overlay.results.byID {
+	for p := range q.overlay.results.latest {
 		q.work.trackResult(&p.txnResult)
 	}
 	return ids, err

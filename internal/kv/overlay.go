@@ -47,7 +47,7 @@ const (
 )
 
 func newOverlay() overlay {
-	results := resultOverlay{byID: map[string]pendingResult{}, slots: slotExpiries{}}
+	results := resultOverlay{byID: map[string]*pendingResult{}}
 	return overlay{keys: newPendingIndex(), rows: newRowTree(), results: results}
 }
 

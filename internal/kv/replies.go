@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"repld/internal/kv/layout"
@@ -37,13 +36,9 @@ const (
 	watermarkExpiry = 253402128000000 // 9999-12-30: tools can still print it as a date
 )
 
-const (
-	// slotExpiryStep is the number of milliseconds to which the expiry of a slot is rounded up. Its
-	// row in the expiry index changes only that often.
-	slotExpiryStep = 10_000
-	// maxCachedSlots limits a [slotExpiries] to a few megabytes.
-	maxCachedSlots = 1 << 16
-)
+// slotExpiryStep is the number of milliseconds to which the expiry of a slot is rounded up. Its row
+// in the expiry index changes only that often.
+const slotExpiryStep = 10_000
 
 // IsReservedResultID reports whether a client must not use id for a result.
 func IsReservedResultID(id []byte) bool { return bytes.HasPrefix(id, []byte(reservedPrefix)) }
@@ -55,9 +50,8 @@ type ReplyID struct {
 	Index   int    // position in the request
 }
 
-func (c ReplyID) slot() []byte {
-	id := append(make([]byte, 0, 32), slotPrefix...)
-	return binary.AppendUvarint(append(id, c.Link[:]...), uint64(c.Index))
+func (c ReplyID) appendSlot(b []byte) []byte {
+	return binary.AppendUvarint(append(append(b, slotPrefix...), c.Link[:]...), uint64(c.Index))
 }
 
 // unique returns the id of the reply before state version 6.
@@ -79,7 +73,8 @@ func (t *Txn) SaveReply(c ReplyID, reply []byte, stamp wal.LSN, keep time.Durati
 	r.Request = c.Request
 	phase := int64(binary.BigEndian.Uint16(c.Link[:])) // so that links do not all expire at once
 	r.ExpireAt += slotExpiryStep - (r.ExpireAt+phase)%slotExpiryStep
-	return t.putReply(c.slot(), r)
+	t.slotID = c.appendSlot(t.slotID[:0])
+	return t.putReply(t.slotID, r)
 }
 
 // putReply stores r, in parts if necessary.
@@ -100,7 +95,7 @@ func (t *Txn) putReply(id []byte, r Result) error {
 // request. The reply is empty if any part is missing. It looks for both forms, because the state
 // version can rise in the middle of a request.
 func (t *Txn) SavedReply(c ReplyID) (reply []byte, ok bool, err error) {
-	reply, ok, err = t.loadReply(c.slot(), c.Request)
+	reply, ok, err = t.loadReply(c.appendSlot(nil), c.Request)
 	if ok || err != nil {
 		return reply, ok, err
 	}
@@ -149,22 +144,4 @@ func (t *Txn) raiseReplyWatermark(id []byte, expired Result) error {
 	}
 	next := Result{ExpireAt: watermarkExpiry, Hash: expired.Hash + 1}
 	return t.PutIdempotentResult([]byte(watermarkID), next)
-}
-
-// slotExpiries caches the expiry times of the slots that an [Evaluator] has written, by id. That is
-// all that it needs to know to overwrite one.
-type slotExpiries map[string]int64
-
-// update is called for each result of a record that is appended.
-func (s slotExpiries) update(r *txnResult) {
-	switch {
-	case !strings.HasPrefix(r.id, slotPrefix):
-	case r.deleted:
-		delete(s, r.id)
-	default:
-		if len(s) >= maxCachedSlots {
-			clear(s) // many may belong to closed links
-		}
-		s[r.id] = r.result.ExpireAt
-	}
 }

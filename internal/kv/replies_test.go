@@ -106,18 +106,23 @@ func TestSavedReplyBelongsToOneRequest(t *testing.T) {
 	}
 }
 
-func TestFullSlotCacheTakesNewExpiries(t *testing.T) {
-	cache := slotExpiries{}
+func TestOverlayKeepsLimitedSlots(t *testing.T) {
+	o := newOverlay().results
+	id := func(index int) []byte { return ReplyID{Index: index}.appendSlot(nil) }
 	write := func(index int, at int64) {
-		r := txnResult{id: string(ReplyID{Index: index}.slot()), result: Result{ExpireAt: at}}
-		cache.update(&r)
-		if got, ok := cache[r.id]; !ok || got != at || len(cache) > maxCachedSlots {
-			t.Fatalf("slot %d of %d expires at %d, want %d", index, len(cache), got, at)
+		o.add(1, []txnResult{{id: string(id(index)), result: Result{ExpireAt: at}}})
+		if o.get(id(index)) == nil {
+			t.Fatalf("slot %d is not in flight", index)
+		}
+		o.dropUpTo(1)
+		if o.get(id(index)) != nil || len(o.byID) > maxKeptResults {
+			t.Fatalf("slot %d of %d is still in flight", index, len(o.byID))
 		}
 	}
-	for i := range maxCachedSlots {
+	for i := range maxKeptResults + 1 {
 		write(i, 1)
 	}
-	write(0, 2)
-	write(maxCachedSlots, 2)
+	if write(0, 2); o.byID[string(id(0))].result.ExpireAt != 2 {
+		t.Error("a full overlay keeps an earlier expiry")
+	}
 }

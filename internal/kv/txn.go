@@ -55,6 +55,7 @@ type Txn struct {
 	changes []change           // one per key changed since this record's last Clear
 	index   map[cache.Hash]int // index into changes; see minIndexedChanges
 	results []txnResult        // results that this record stores or deletes
+	slotID  []byte             // scratch space of SaveReply
 
 	formatV2  bool              // the record needs KindEffects2
 	next      ID                // next collection ID
@@ -424,7 +425,9 @@ func (t *Txn) Abort() {
 }
 
 func (t *Txn) end() {
-	t.open, t.appendHooks, t.sweeps, t.whileFrozen = false, nil, false, false
+	t.open, t.sweeps, t.whileFrozen = false, false, false
+	clear(t.appendHooks)
+	t.appendHooks = t.appendHooks[:0]
 	t.payload.Reset(nil)
 	t.encoder.Release()
 	t.superseded, t.compacted = 0, 0

@@ -100,18 +100,13 @@ func (g *writeBuffer) add(ops []byte, after *applyBatch) {
 	defer g.mu.Unlock()
 	g.nonEmpty.Store(true)
 	st := g.mu.fills
-	at := len(st.buf)
-	st.buf = append(st.buf, ops...)
-	for rest := st.buf[at:]; len(rest) > 0; {
-		op, next, _ := layout.NextOperation(rest) // validated by addToBatch
-		if op.Kind == layout.KindRangeDelete {
-			// Deletes a collection that is already unreachable.
-			rest = next
-			continue
+	n := st.after.n
+	for len(ops) > 0 {
+		op, rest, _ := layout.NextOperation(ops) // validated by addToBatch
+		if g.put(st, op, ops[:len(ops)-len(rest)]) {
+			n++
 		}
-		hash := maphash.Bytes(g.seed, op.Key)
-		*st.findSlot(hash, op.Key) = hash>>32<<32 | uint64(len(st.buf)-len(rest))
-		rest = next
+		ops = rest
 	}
 	for _, id := range after.swept {
 		st.swept[id] = true
@@ -119,10 +114,27 @@ func (g *writeBuffer) add(ops []byte, after *applyBatch) {
 	if g.mu.scanned && len(st.buf)-st.sorted > maxUnsortedBytes {
 		g.updateTree(st)
 	}
-	n := st.after.n + after.n
 	counts, nexts := st.after.counts|after.counts, st.after.nextChanged || after.nextChanged
 	st.after = *after
 	st.after.n, st.after.counts, st.after.nextChanged = n, counts, nexts
+}
+
+// put adds op, which is encoded as given, and reports whether the stage has grown. A result of the
+// same size is overwritten in place: each forwarded write has one, in a slot that is soon reused.
+func (g *writeBuffer) put(st *stage, op layout.Operation, encoded []byte) (grown bool) {
+	if op.Kind != layout.KindRangeDelete { // that deletes a collection which is already unreachable
+		hash := maphash.Bytes(g.seed, op.Key)
+		slot := st.findSlot(hash, op.Key)
+		if *slot != 0 && layout.RowClass(op.Key[0]) == layout.RowResult {
+			if old := st.operationAt(*slot); old.Kind == op.Kind && len(old.Value) == len(op.Value) {
+				copy(old.Value, op.Value)
+				return false
+			}
+		}
+		*slot = hash>>32<<32 | uint64(len(st.buf))
+	}
+	st.buf = append(st.buf, encoded...)
+	return true
 }
 
 // updateTree adds the collection rows of the new operations to the stage's tree. Doing so late

@@ -119,3 +119,20 @@ func TestDrainBuffer(t *testing.T) {
 		t.Errorf("durable %s, applied %s, %v", at, s.Applied(), err)
 	}
 }
+
+func TestWriteBufferOverwritesResults(t *testing.T) {
+	g, id := newWriteBuffer(8<<10), []byte("id")
+	for _, step := range []struct {
+		reply string
+		ops   uint32
+	}{{"a", 1}, {"b", 1}, {"longer", 2}, {"latest", 2}} {
+		var p layout.Payload
+		want := Result{ExpireAt: 1, Reply: []byte(step.reply)}
+		p.SetResult(id, want)
+		g.add(p.Buf, &applyBatch{n: p.N})
+		got, _, _ := g.get(layout.ResultRow(id), nil)
+		if n := g.mu.fills.after.n; n != step.ops || string(got) != string(layout.AppendResult(nil, want)) {
+			t.Errorf("%+v: %d operations, and the value %q", step, n, got)
+		}
+	}
+}

@@ -162,9 +162,9 @@ var electionMutants = []Mutant{
 		Find:    "case t.epoch < c.mu.epoch:",
 		Replace: "case t.epoch+5 < c.mu.epoch:", Layers: layers(clientTests.only("TestAdopt"))},
 	{Name: "idempotent-result-not-stored", Rule: "R6", Critical: true, File: "internal/kv/idempotency.go",
-		Find:    "t.payload.AppendResultOp(layout.KindSet, layout.ResultRow(id), value)",
-		Replace: "t.payload.AppendResultOp(layout.KindSet, layout.ResultRow(append([]byte(\"x\"), id...)), value)", Layers: layers(stateTests.only("TestResults|TestModel"))},
+		Find:    "t.payload.SetResult(id, r)",
+		Replace: "t.payload.SetResult(append([]byte(\"x\"), id...), r)", Layers: layers(stateTests.only("TestResults|TestModel"))},
 	{Name: "result-in-flight-not-seen", Rule: "R6", Critical: true, File: "internal/kv/idempotency.go",
-		Find:    "if p, ok := t.q.overlay.results.byID[string(id)]; ok {",
-		Replace: "if p, ok := t.q.overlay.results.byID[string(id)]; ok && p.deleted {", Layers: layers(stateTests.only("TestResults|TestModel"))},
+		Find:    "results.get(id); p != nil {",
+		Replace: "results.get(id); p != nil && p.deleted {", Layers: layers(stateTests.only("TestResults|TestModel"))},
 }

@@ -3,7 +3,6 @@ package layout
 import (
 	"encoding/binary"
 	"fmt"
-	"slices"
 )
 
 // Result is the stored reply of an idempotent write. A retry with the same ID receives this reply
@@ -41,6 +40,18 @@ func (p *Payload) AppendResultOp(kind byte, key, value []byte) {
 	}
 }
 
+// SetResult writes the row of a result. It returns the copy of r.Reply within the payload.
+func (p *Payload) SetResult(id []byte, r Result) []byte {
+	n := resultHead + len(r.Reply)
+	if r.Request != 0 {
+		n = requestResultHead + len(r.Reply)
+	}
+	p.beginOp(KindSet, 1+len(id), n)
+	p.Buf = append(append(p.Buf, byte(RowResult)), id...)
+	p.Buf = AppendResult(binary.AppendUvarint(p.Buf, uint64(n)), r)
+	return p.last(len(r.Reply))
+}
+
 func ResultRow(id []byte) []byte { return append([]byte{byte(RowResult)}, id...) }
 
 func ResultExpiryRow(expireAt int64, id []byte) []byte {
@@ -53,7 +64,7 @@ func AppendResult(b []byte, r Result) []byte {
 	if r.Request != 0 {
 		version = requestResultVersion
 	}
-	b = append(slices.Grow(b, requestResultHead+len(r.Reply)), version)
+	b = append(b, version)
 	b = binary.BigEndian.AppendUint64(b, uint64(r.ExpireAt))
 	b = binary.BigEndian.AppendUint64(b, r.Hash)
 	if r.Request != 0 {
