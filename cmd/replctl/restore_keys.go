@@ -104,17 +104,19 @@ func (r *keyRestore) run(ctx context.Context, groups []admin.Group) error {
 	if err := cmp.Or(r.checkMatches(), r.checkConsent()); err != nil {
 		return err
 	}
-	if r.replace {
-		r.result.Undo = r.undoCommands()
-	}
 	if !r.o.Plan {
 		r.announce()
 	}
 	err := r.copyKeys(ctx)
+	for _, g := range r.result.Groups {
+		if r.replace && r.canUndo(g) {
+			r.result.Undo = append(r.result.Undo, r.undoCommand(g))
+		}
+	}
 	if err != nil {
 		err = r.explainInterruption(err)
 	} else if r.o.Plan {
-		r.result.Command = r.exactCommand().String()
+		r.result.Command = r.plannedCommand().String()
 	}
 	if err != nil && !r.o.Plan && r.inAnyGroup(func(g *keyGroup) bool { return g.Restored+g.Replaced > 0 }) {
 		err = &exitCodeError{code: exitError, err: err} // a refusal has changed nothing
@@ -260,7 +262,7 @@ func (r *keyRestore) checkConsent() error {
 	}
 	return admin.RefusedErrorf("nothing was changed: --replace LOSES THE PRESENT VALUE of each matching "+
 		"key that had another at the target; --plan lists them\n%s\nto consent, run:\n  %s",
-		r.describeUndo(), r.exactCommand())
+		r.describeUndo(), r.plannedCommand())
 }
 
 // announce prints what an operator needs if this process is killed.

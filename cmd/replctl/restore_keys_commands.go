@@ -73,19 +73,35 @@ func (r *keyRestore) resumeCommand(groups []*keyGroup) commandLine {
 	return r.exactCommand("resume").with("--resume", starts.String())
 }
 
-// undoCommands returns, for each group, the command that plans a return to the start.
-func (r *keyRestore) undoCommands() (commands []string) {
-	for _, g := range r.result.Groups {
-		line := r.typed("plan", "timeout", "force", "resume", "db", "before", "since", "after", "to-time", "to-lsn")
-		if r.severalGroups {
-			line = line.with("--group", g.Group)
-		}
-		if g.Target.Databases != nil {
-			line = line.with("--db", joinNumbers(g.Target.Databases))
-		}
-		commands = append(commands, line.with("--to-lsn", fmt.Sprint(g.Start.LSN), "--plan").String())
+// plannedCommand returns the command that carries out a plan. With --replace it keeps the start, so
+// that it overwrites no write that the plan has not seen.
+func (r *keyRestore) plannedCommand() commandLine {
+	if r.replace {
+		return r.resumeCommand(r.result.Groups)
 	}
-	return commands
+	return r.exactCommand()
+}
+
+// canUndo reports whether the state at the start can be built after the run. A plan does not count
+// on the log that a node keeps for an hour, because a restart ends that.
+func (r *keyRestore) canUndo(g *keyGroup) bool {
+	span := g.Target.Undo
+	if r.o.Plan {
+		span.LogBytes -= g.Bytes
+	}
+	return span.Archived || span.LogBytes > 0
+}
+
+// undoCommand returns the command that plans a return to the start.
+func (r *keyRestore) undoCommand(g *keyGroup) string {
+	line := r.typed("plan", "timeout", "force", "resume", "db", "before", "since", "after", "to-time", "to-lsn")
+	if r.severalGroups {
+		line = line.with("--group", g.Group)
+	}
+	if g.Target.Databases != nil {
+		line = line.with("--db", joinNumbers(g.Target.Databases))
+	}
+	return line.with("--to-lsn", fmt.Sprint(g.Start.LSN), "--plan").String()
 }
 
 func joinNumbers(list []int) string {

@@ -32,7 +32,7 @@ func (r *keyRestore) write(w io.Writer) {
 		writeListedKeys(w, g.Listed, g.Replaced+g.Differs+g.Written)
 		writeListedKeys(w, g.Target.Listed, g.Target.Outdated)
 		fmt.Fprintln(w)
-		writeKeyAdvice(w, g)
+		r.writeKeyAdvice(w, g)
 	}
 	namesText(w, "groups without a match, which are left as they are: %s", r.result.NoMatch)
 	for _, reason := range r.result.TooOld {
@@ -95,16 +95,18 @@ func (r *keyRestore) writeCounts(w io.Writer, g *keyGroup) {
 	}
 }
 
-func writeKeyAdvice(w io.Writer, g *keyGroup) {
+func (r *keyRestore) writeKeyAdvice(w io.Writer, g *keyGroup) {
 	if n := g.Target.Outdated; n > 0 {
-		fmt.Fprintf(w, "WARNING: the target LACKS THE LAST WRITES of %s, which a later match "+
-			"has deleted\n  restore each outdated key alone, first or with --replace: "+
-			"--keys KEY --before 'DEL KEY' --since %s\n",
-			plural.Count(n, "key"), g.Target.Matches[0].First.Format(time.RFC3339Nano))
+		flags := "--keys KEY --db DB --to-lsn LSN"
+		if r.severalGroups {
+			flags += " --group " + g.Group
+		}
+		fmt.Fprintf(w, "WARNING: the target LACKS THE LAST WRITES of %s, deleted or overwritten later\n"+
+			"  restore each outdated key alone, first or with --replace: %s\n", plural.Count(n, "key"), flags)
 	}
 	if g.Target.MoreOutdated {
-		fmt.Fprintln(w, "WARNING: too many keys were written since the target to find all whose last write "+
-			"it lacks; to find those, plan again with a narrower --keys")
+		fmt.Fprintln(w, "WARNING: the target MAY LACK THE LAST WRITES of other keys: a part of the log "+
+			"cannot be read, or too many keys were written since; for the latter, plan with a narrower --keys")
 	}
 	if g.Written > 0 {
 		fmt.Fprintln(w, "to overwrite a key that was written since the run began, stop its writers, "+
@@ -134,13 +136,18 @@ func writePrefixes(w io.Writer, r admin.RestoreKeysResult) {
 
 func writeListedKeys(w io.Writer, listed []admin.ListedKey, total uint64) {
 	var keys [][]string
+	header := []string{"VERDICT", ">DB", "KEY"}
+	if len(listed) > 0 && listed[0].LSN != 0 {
+		header = append(header, ">LSN")
+	}
 	for _, k := range listed[:min(len(listed), printedKeys)] {
 		name := usageName(admin.UsageRow{Name: k.Name, Truncated: k.Truncated})
-		keys = append(keys, []string{string(k.Verdict), fmt.Sprint(k.Database), `"` + name + `"`})
+		row := []string{string(k.Verdict), fmt.Sprint(k.Database), `"` + name + `"`, fmt.Sprint(k.LSN)}
+		keys = append(keys, row[:len(header)])
 	}
 	if keys != nil {
 		fmt.Fprintln(w)
-		writeTable(w, []string{"VERDICT", ">DB", "KEY"}, keys)
+		writeTable(w, header, keys)
 	}
 	if more := total - uint64(len(keys)); more > 0 {
 		fmt.Fprintf(w, "… and %d more; -o json lists up to %d\n", more, admin.MaxListedKeys)
@@ -195,12 +202,12 @@ func (r *keyRestore) describeBursts() string {
 func (r *keyRestore) describeUndo() string {
 	lines := []string{"to undo --replace, restore from the start of the run; narrow --keys to the " +
 		"replaced keys, or the others go back too"}
-	for i, command := range r.undoCommands() {
-		span, limit := r.result.Groups[i].Target.Undo, ""
-		if !span.Archived && span.LogBytes == 0 {
+	for _, g := range r.result.Groups {
+		span, limit := g.Target.Undo, ""
+		if !r.canUndo(g) {
 			lines = append(lines, fmt.Sprintf("it is NOT POSSIBLE in group %s, whose log does not reach back to "+
 				"a checkpoint for long enough; save the present values first, with replctl export FILE",
-				r.result.Groups[i].Group))
+				g.Group))
 			continue
 		}
 		if !span.Until.IsZero() {
@@ -212,7 +219,7 @@ func (r *keyRestore) describeUndo() string {
 			limit += fmt.Sprintf(" unless the log grows by %s first, including the restored keys",
 				bytesize.Format(span.LogBytes))
 		}
-		lines = append(lines, "it is possible"+limit+":", "  "+command)
+		lines = append(lines, "it is possible"+limit+":", "  "+r.undoCommand(g))
 	}
 	return strings.Join(lines, "\n")
 }

@@ -16,6 +16,7 @@ type Log struct {
 	archive *Archive
 	chunks  []Chunk
 	parts   []logPart // the history's own generation first
+	needed  wal.LSN   // see [Log.Needing]
 }
 
 // logPart says how far a [Log] follows a generation.
@@ -112,6 +113,12 @@ func (l Log) Seek(
 	}, err
 }
 
+// Needing returns the log for a reader that stops at lsn. It may end at a gap after that.
+func (l Log) Needing(lsn wal.LSN) Log {
+	l.needed = lsn
+	return l
+}
+
 // CheckFrom returns [ErrGap] unless the listed chunks lead from a position to the end.
 func (l Log) CheckFrom(ctx context.Context, from wal.Position) error {
 	_, err := l.pathFrom(ctx, from)
@@ -119,8 +126,9 @@ func (l Log) CheckFrom(ctx context.Context, from wal.Position) error {
 }
 
 func (l Log) pathFrom(ctx context.Context, from wal.Position) ([]ReplayStep, error) {
-	path, err := l.archive.VerifiedReplayPath(ctx, l.chunks, from, 0, 0)
-	if end := l.End(); err == nil && end.Ahead(from) && PathEnd(path, from) < end.LSN {
+	path, err := l.archive.VerifiedReplayPath(ctx, l.chunks, from, l.needed, 0)
+	suffices := l.needed != 0 && PathEnd(path, from) >= l.needed
+	if end := l.End(); err == nil && !suffices && end.Ahead(from) && PathEnd(path, from) < end.LSN {
 		return nil, fmt.Errorf("%w: no archived chunk ends at %s", ErrGap, end)
 	}
 	return path, err

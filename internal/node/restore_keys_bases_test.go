@@ -5,6 +5,8 @@ package node
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -38,6 +40,29 @@ func testRestoreKeysFromArchive(t *testing.T) {
 		t.Errorf("the base is %s, and the log starts at %s", got.Base, a.logStart())
 	}
 	c.runAll("GET k:1 = new")
+}
+
+// R37: a gap after the target does not hide it, but may hide outdated keys.
+func TestRestoreKeysBeforeGap(t *testing.T) { bubble.Test(t, testRestoreKeysBeforeGap) }
+func testRestoreKeysBeforeGap(t *testing.T) {
+	nodes, dir := newArchivingCluster(t, withSmallLog(128<<10))
+	a := nodes.nodes["a"]
+	a.mustSet("k")
+	a.backup(t)
+	a.inlineClient().runAll("SET other 1; DEL k")
+	a.fillArchived(t, 64<<10)
+	firstLost := a.logEnd().LSN + 1
+	a.fillArchived(t, 1<<20)
+	lost, err := filepath.Glob(filepath.Join(dir, fmt.Sprintf("shop/default/log/%020d-*", firstLost)))
+	if err != nil || len(lost) != 1 || os.Remove(lost[0]) != nil {
+		t.Fatalf("%v, %v", lost, err)
+	}
+	req := a.keysBefore("DEL k", "k")
+	to := admin.KeyTargetRequest{Start: req.Start, Keys: req.Keys, Before: "DEL k"}
+	if found, err := admin.FindKeyTarget.Run(t.Context(), a.api(), to, nil); err != nil || !found.MoreOutdated {
+		t.Errorf("got %+v, %v", found, err)
+	}
+	a.expectKeys(req, admin.KeyCounts{Restored: 1})
 }
 
 // R37: without an archive, a restore reaches as far as a checkpoint and the log, and no further.

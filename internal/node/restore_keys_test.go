@@ -147,13 +147,15 @@ func testStagedKeyIsOneWrite(t *testing.T) {
 // R37: what a client does while a key is staged wins.
 func TestClientWinsOverStagedKey(t *testing.T) {
 	const parts = 6
+	// It is one command, because the run would end between two.
+	const setAndDelete = `EVAL "redis.call('SET', 'jobs', 1) return redis.call('DEL', 'jobs')" 0`
 	for commands, want := range map[string]struct{ reason, state string }{
-		"MULTI; SET jobs 1; DEL jobs; EXEC": {"", "EXISTS jobs = :0"},
-		"RPUSH jobs new":                    {"", "LLEN jobs = :1"},
-		"FLUSHALL":                          {admin.ReasonNotResumable, "DBSIZE = :0"},
-		"FLUSHDB":                           {admin.ReasonNotResumable, "DBSIZE = :0"},
-		"SWAPDB 0 2":                        {admin.ReasonNotResumable, "DBSIZE = :0"},
-		"SWAPDB 1 2":                        {"", fmt.Sprint("LLEN jobs = :", parts*kv.PartRows)},
+		setAndDelete:     {"", "EXISTS jobs = :0"},
+		"RPUSH jobs new": {"", "LLEN jobs = :1"},
+		"FLUSHALL":       {admin.ReasonNotResumable, "DBSIZE = :0"},
+		"FLUSHDB":        {admin.ReasonNotResumable, "DBSIZE = :0"},
+		"SWAPDB 0 2":     {admin.ReasonNotResumable, "DBSIZE = :0"},
+		"SWAPDB 1 2":     {"", fmt.Sprint("LLEN jobs = :", parts*kv.PartRows)},
 	} {
 		t.Run(commands, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

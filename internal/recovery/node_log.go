@@ -21,7 +21,11 @@ func (l NodeLog) Frames(ctx context.Context, end wal.LSN) archive.Frames {
 	if l.Archived == nil {
 		return l.local(ctx, end)
 	}
-	return Join(l.sources(ctx, FromArchive(ctx, l.Archived), end)...)
+	archived := FromArchive(ctx, func(ctx context.Context) (archive.Log, error) {
+		log, err := l.Archived(ctx)
+		return log.Needing(end), err
+	})
+	return Join(l.sources(ctx, archived, end)...)
 }
 
 // sources returns the archive up to the start of the local log, and then that log. The archive may

@@ -78,7 +78,21 @@ func TestRestoreKeysNamesOutdatedKeys(t *testing.T) {
 	_, err := gradual.Exec(t.Context())
 	cluster.Must(t, err)
 	out := c.shell(n, "replctl restore --keys 'k*' --before 'DEL k*'", 3)
-	flags := c.find(out, `(?s)outdated +0 +"k2".*of 1 key,.*(--keys KEY .*Z)`)
-	c.shell(n, "replctl restore --replace --force "+strings.ReplaceAll(flags, "KEY", "k2"), 0)
+	row := strings.NewReplacer("KEY", "k2", "DB", "0", "LSN", c.find(out, `outdated +0 +"k2" +(\d+)`))
+	c.shell(n, "replctl restore --replace --force "+row.Replace(c.find(out, `(?s)of 1 key,.*(--keys KEY .*LSN)`)), 0)
 	c.expect("[1 2 1]", "MGET", "k1", "k2", "k3")
+}
+
+// R37: the command of a plan with --replace overwrites only what the plan has listed.
+func TestRestoreKeysKeepsWritesAfterPlan(t *testing.T) {
+	t.Parallel()
+	c := newUndoCluster(t, harness.Spec{Nodes: harness.Hot("a")}, nil)
+	n := c.active()
+	c.do("MSET", "k1", "old", "k2", "old", "k3", "old")
+	c.do("DEL", "k1")
+	c.do("SET", "k2", "listed")
+	plan := c.shell(n, "replctl restore --keys 'k*' --before 'DEL k*' --replace --plan", 0)
+	c.do("SET", "k3", "later")
+	c.shell(n, c.find(plan, `exactly this, run:\n(.*)`), 3)
+	c.expect("[old old later]", "MGET", "k1", "k2", "k3")
 }

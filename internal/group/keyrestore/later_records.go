@@ -14,33 +14,51 @@ import (
 const (
 	// maxTrackedBytes limits the memory of [laterRecords].
 	maxTrackedBytes = 4 << 20
-	bytesPerName    = 64
+	bytesPerName    = 80
 )
 
 // laterRecords finds what makes the state before a mistake a bad source of keys. It takes every
 // record from the first match of the mistake to the start of the run, and uses no clock or file.
 //
-// A key is outdated if a client has written it since the target, and a later match or flush has
-// deleted it. The target lacks that write. Each such key is found, or incomplete is set.
+// A key is outdated if a client has written it since the target, and that write was then deleted,
+// flushed or overwritten by a match. The target lacks it. Each such key is found, or incomplete is
+// set. After a flush, deletions that do not match are routine: their keys have begun from nothing.
 type laterRecords struct {
 	selected selection
 	mistake  predicate.EffectFilter
 	room     int // bytes left for written
 
-	written    map[keychange.Name]bool // true if the key is outdated
-	untracked  bool                    // written lacks a key
-	incomplete bool                    // such a key may be outdated
-	swaps      map[int]wal.LSN         // a swap of each database that has one
+	last       wal.LSN // the last record that it has taken
+	afterFlush bool    // the first record was one
+	written    map[keychange.Name]*laterWrites
+	untracked  bool            // written lacks a key
+	incomplete bool            // such a key may be outdated
+	swaps      map[int]wal.LSN // a swap of each database that has one
+}
+
+// laterWrites describes the writes to one key since the target.
+type laterWrites struct {
+	present   bool    // the key has one now
+	unmatched bool    // and that is not part of the mistake
+	lostAt    wal.LSN // the last record that has removed one; 0 if the key is not outdated
+}
+
+func (w *laterWrites) lose(lsn wal.LSN) {
+	if w.present {
+		*w = laterWrites{lostAt: lsn}
+	}
 }
 
 func newLaterRecords(selected selection, mistake predicate.EffectFilter) *laterRecords {
 	return &laterRecords{
 		selected: selected, mistake: mistake, room: maxTrackedBytes,
-		written: map[keychange.Name]bool{}, swaps: map[int]wal.LSN{},
+		written: map[keychange.Name]*laterWrites{}, swaps: map[int]wal.LSN{},
 	}
 }
 
 func (l *laterRecords) add(lsn wal.LSN, changes keychange.Record) {
+	isFirst := l.last == 0
+	l.last = lsn
 	if changes.Conversion || changes.Origin.Expiry || changes.Origin.Eviction {
 		return
 	}
@@ -50,32 +68,43 @@ func (l *laterRecords) add(lsn wal.LSN, changes keychange.Record) {
 			l.swaps[e.Other] = lsn
 			continue
 		}
+		l.afterFlush = l.afterFlush || isFirst
 		l.incomplete = l.incomplete || l.untracked
-		for name, outdated := range l.written {
-			l.written[name] = outdated || name.AffectedBy(e)
+		for name, w := range l.written {
+			if name.AffectedBy(e) {
+				w.lose(lsn)
+			}
 		}
 	}
 	for _, k := range changes.Keys {
 		if l.selected.has(k.Name) {
-			l.addKey(k)
+			l.addKey(lsn, k)
 		}
 	}
 }
 
-func (l *laterRecords) addKey(k *keychange.Key) {
-	_, tracked := l.written[k.Name]
-	switch matches := l.mistake.MatchesKey(k); {
-	case matches && tracked:
-		l.written[k.Name] = true
-	case matches:
+func (l *laterRecords) addKey(lsn wal.LSN, k *keychange.Key) {
+	w, matches := l.written[k.Name], l.mistake.MatchesKey(k)
+	switch removes := matches || (k.Deleted && !l.afterFlush); {
+	case !removes:
+	case w == nil:
 		l.incomplete = l.incomplete || l.untracked
-	case tracked || k.Deleted:
+	case k.Deleted || w.unmatched:
+		w.lose(lsn)
+	}
+	switch {
+	case w != nil:
+	case k.Deleted:
+		return
 	case l.room <= 0:
 		l.untracked = true
+		return
 	default:
-		l.written[k.Name] = false
+		w = new(laterWrites)
+		l.written[k.Name] = w
 		l.room -= bytesPerName + len(k.Key)
 	}
+	w.present, w.unmatched = !k.Deleted, !k.Deleted && !matches
 }
 
 // outdated returns the outdated keys of some databases, in order.
@@ -84,6 +113,6 @@ func (l *laterRecords) outdated(databases []int) []keychange.Name {
 		return cmp.Or(cmp.Compare(a.Database, b.Database), cmp.Compare(a.Key, b.Key))
 	})
 	return slices.DeleteFunc(names, func(name keychange.Name) bool {
-		return !l.written[name] || !slices.Contains(databases, name.Database)
+		return l.written[name].lostAt == 0 || !slices.Contains(databases, name.Database)
 	})
 }

@@ -8,7 +8,8 @@ import (
 	"repld/wal"
 )
 
-// resumeTime is how long a node without an archive keeps the log of a plan or an unfinished run.
+// resumeTime is how long a node without an archive keeps the log of a plan, an unfinished run, or
+// one that may be undone.
 const resumeTime = time.Hour
 
 // logHold is the log that the latest request needs. Without an archive, that is all since its base,

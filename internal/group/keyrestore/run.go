@@ -60,7 +60,7 @@ func (s *Service) Restore(
 		}),
 	}
 	err := r.buildAndCopy(ctx, progress)
-	commandFollows := err != nil || req.Plan || r.result.Differs > 0
+	commandFollows := err != nil || req.Plan || r.result.Differs+r.result.Replaced > 0
 	if s.o.History.Archived == nil && commandFollows {
 		s.hold.release(resumeTime)
 	} else {
@@ -227,16 +227,15 @@ func (r *run) count(db int, k *candidate) {
 		})
 	}
 	if k.verdict == admin.KeyReplaced || k.verdict == admin.KeyDiffers || k.verdict == admin.KeyWritten {
-		r.result.Listed = appendListed(r.result.Listed, db, k.key, k.verdict)
+		r.result.Listed = appendListed(r.result.Listed, k.key, admin.ListedKey{Database: db, Verdict: k.verdict})
 	}
 }
 
-// appendListed adds a key to a list, unless that is full.
-func appendListed(list []admin.ListedKey, db int, key []byte, verdict admin.KeyVerdict) []admin.ListedKey {
+// appendListed gives item the name of a key, and adds it to a list unless that is full.
+func appendListed(list []admin.ListedKey, key []byte, item admin.ListedKey) []admin.ListedKey {
 	if len(list) == admin.MaxListedKeys {
 		return list
 	}
-	item := admin.ListedKey{Database: db, Verdict: verdict}
 	item.Name, item.Truncated = usage.QuoteName(key)
 	return append(list, item)
 }

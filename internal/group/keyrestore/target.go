@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"repld/internal/archive"
@@ -105,7 +106,9 @@ func (s *targetSearch) run(ctx context.Context, progress recovery.Progress) erro
 
 func (s *targetSearch) addLaterRecord(r wal.Record, written time.Time) error {
 	changes, err := keychange.DecodeWithOrigin(r, written)
-	s.later.add(r.LSN, changes)
+	if err == nil {
+		s.later.add(r.LSN, changes)
+	}
 	return err
 }
 
@@ -118,16 +121,30 @@ func (s *targetSearch) checkLaterRecords(target *admin.KeyTarget) error {
 	databases := newSelection(nil, target.Databases, s.o.Slots).databases
 	for _, db := range databases {
 		if lsn := s.later.swaps[db]; lsn != 0 {
-			return admin.RefusedErrorf("database %d was swapped at LSN %d, so the keys would join other data; "+
-				"swap it back if necessary, and then give --to-lsn %d in place of --before", db, lsn, target.LSN)
+			return errSwapped(db, lsn, target)
 		}
 	}
 	for _, name := range s.later.outdated(databases) {
 		target.Outdated++
-		target.Listed = appendListed(target.Listed, name.Database, []byte(name.Key), admin.KeyOutdated)
+		target.Listed = appendListed(target.Listed, []byte(name.Key), admin.ListedKey{
+			Database: name.Database, Verdict: admin.KeyOutdated, LSN: s.later.written[name].lostAt - 1,
+		})
 	}
-	target.MoreOutdated = s.later.incomplete
+	if last, end := s.later.last, s.req.Start.LSN; last < end {
+		target.Unsearched = append(target.Unsearched, fmt.Sprintf("LSN %d to %d cannot be read", last+1, end))
+	}
+	target.MoreOutdated = s.later.incomplete || s.later.last < s.req.Start.LSN ||
+		slices.ContainsFunc(s.Unread, func(u recovery.Unread) bool { return u.Last > target.LSN })
 	return nil
+}
+
+func errSwapped(db int, lsn wal.LSN, target *admin.KeyTarget) error {
+	flags := fmt.Sprint("--to-lsn ", target.LSN)
+	for _, selected := range target.Databases {
+		flags += fmt.Sprint(" --db ", selected)
+	}
+	return admin.RefusedErrorf("database %d was swapped at LSN %d, so the keys would join other data; "+
+		"swap it back if necessary, and then give %s in place of --before", db, lsn, flags)
 }
 
 // seek sets s.from, and returns the logs that continue it.

@@ -24,6 +24,7 @@ const (
 	reasonMixed       = "its changes are mixed with skipped ones; see replctl diverged export --keys"
 	reasonMaybeAdded  = "an earlier salvage may have added it; see replctl diverged export --keys"
 	reasonUnnamed     = "its change may be the mistake: name that in --except"
+	reasonDeletion    = "its deletion may be the mistake; if it is wanted, delete the key with DEL"
 	reasonOtherType   = "it now holds another type"
 )
 
@@ -125,7 +126,7 @@ func (s *job) resolve(t *kv.Txn, k *netEffect) (bool, error) {
 		obstacle = reasonKept
 	}
 	if s.except == nil && k.deleted() && k.current.Type != 0 {
-		obstacle = cmp.Or(obstacle, reasonUnnamed)
+		obstacle = cmp.Or(obstacle, reasonDeletion)
 	}
 	resolvable := []string{reasonTouched, reasonStream, reasonKept, reasonRows, s.skippedReason()}
 	if !how.Combines() || k.accumulates() { // a merge of equal elements would add nothing

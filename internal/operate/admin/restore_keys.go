@@ -46,7 +46,8 @@ type KeyTarget struct {
 	// Outdated counts the keys with [KeyOutdated], and Listed has the first of them.
 	Outdated uint64      `json:"outdated,omitempty"`
 	Listed   []ListedKey `json:"listed,omitempty"`
-	// MoreOutdated is set if too many keys were written since the target to find all of those.
+	// MoreOutdated is set if there may be others: too many keys were written since the target, or a
+	// part of that log cannot be read.
 	MoreOutdated bool `json:"more_outdated,omitempty"`
 }
 
@@ -139,6 +140,7 @@ type ListedKey struct {
 	Name      string     `json:"name"` // as in [UsageRow]
 	Truncated bool       `json:"truncated,omitempty"`
 	Verdict   KeyVerdict `json:"verdict"`
+	LSN       wal.LSN    `json:"lsn,omitempty"` // with [KeyOutdated], a point that has its last write
 }
 
 // RestoreKeysResult says what an attempt has done, also if it failed, or what a plan would do.

@@ -228,7 +228,8 @@ func TestLostAnswerPublishesOnce(t *testing.T) {
 	p.direct.do("SUBSCRIBE c")
 	p.failFirstRequest(deliver)
 	expect(t, p.client.pipeline(viaScript("PUBLISH c 1"), "PUBLISH c 2", "PUBLISH c 3"), ":1", ":0", ":0")
-	for _, m := range []string{"1", "2", "3"} {
+	p.client.do("PUBLISH c end")
+	for _, m := range []string{"1", "2", "3", "end"} {
 		expect(t, []string{p.direct.reply()}, `["message" "c" "`+m+`"]`)
 	}
 }
