@@ -33,6 +33,16 @@ func startDiskCluster(t *testing.T) *diskCluster {
 	}
 	c.start(c.names...)
 	c.waitAllLoad(c.set(c.leader(), "x"))
+	// A commit needs only a majority, and a voter without the last entry would lose an election.
+	c.until(func() error {
+		last := c.get(c.leader()).raft.Load().LastIndex()
+		for _, name := range c.names {
+			if c.get(name).raft.Load().LastIndex() != last {
+				return errors.New(name + " lacks the last entry")
+			}
+		}
+		return nil
+	})
 	return c
 }
 
