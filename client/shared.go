@@ -10,7 +10,7 @@ import (
 // next caller gets from the pool.
 func checkShareable(args []any) error {
 	name := commandWord(args, 0)
-	if name == "CLIENT" {
+	if name == "CLIENT" || name == "SCRIPT" {
 		name += " " + commandWord(args, 1)
 	}
 	advice := alternativeTo(name)
@@ -35,8 +35,9 @@ func alternativeTo(command string) string {
 	case "QUIT", "RESET":
 		return "use Close, and New for another Client"
 	case "SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE", "UNSUBSCRIBE", "PUNSUBSCRIBE", "SUNSUBSCRIBE",
-		"MONITOR", "SYNC", "PSYNC", "REPLCONF", "READONLY", "READWRITE",
-		"CLIENT REPLY", "CLIENT TRACKING", "CLIENT CACHING", "CLIENT SETNAME", "CLIENT SETINFO":
+		"MONITOR", "SYNC", "PSYNC", "REPLCONF", "READONLY", "READWRITE", "ASKING", "SCRIPT DEBUG",
+		"CLIENT REPLY", "CLIENT TRACKING", "CLIENT CACHING", "CLIENT SETNAME", "CLIENT SETINFO",
+		"CLIENT NO-EVICT", "CLIENT NO-TOUCH":
 		return "use a connection of your own, such as one from go-redis"
 	}
 	return ""
