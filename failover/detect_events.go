@@ -87,7 +87,7 @@ type Poll struct {
 	Epoch     wal.Epoch `json:"epoch"` // highest epoch known to the candidate
 	Lagged    bool      `json:"lagged,omitempty"`
 	Full      bool      `json:"full,omitempty"`
-	Limited   bool      `json:"limited,omitempty"`
+	Limited   bool      `json:"limited,omitempty"` // [Beat.Limited] or [Condition.Stopping]
 	Sick      string    `json:"sick,omitempty"`
 	Priority  int       `json:"priority,omitempty"`
 	Zone      string    `json:"zone,omitempty"`

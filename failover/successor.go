@@ -9,8 +9,8 @@ import (
 // switchovers, drains, stops and forecasts all use it (R18). [Condition.CheckLead] says whether a
 // node can be chosen at all.
 type Ranking struct {
-	PreferZone string   // nodes in this zone go first
-	Members    *Members // says which nodes are drained; may be nil
+	PreferZone string   // nodes in this zone go first; "" prefers none
+	Members    *Members // may be nil; knows of drains that heartbeats do not show
 	// Service is that of the active. If it is nil, only [Beat.Limited] shows a lesser one.
 	Service *Service
 }
@@ -27,22 +27,24 @@ func (r Ranking) Order(nodes []string, beatOf func(node string) Beat) []string {
 		b.Node = n
 		all = append(all, r.successorOf(pollOf(b), b))
 	}
-	return r.order(all)
+	return orderSuccessors(all)
 }
 
 // successor holds what a [Ranking] compares.
 type successor struct {
 	Poll
-	drained bool
+	drained   bool
+	elsewhere bool // it is outside the preferred zone
 }
 
 // successorOf returns the candidate that has sent p and b.
 func (r Ranking) successorOf(p Poll, b Beat) successor {
 	p.Limited = p.Limited || len(b.Service.Lacks(r.Service)) > 0
-	return successor{p, r.Members.IsDrained(b)}
+	elsewhere := r.PreferZone != "" && p.Zone != r.PreferZone
+	return successor{Poll: p, drained: r.Members.IsDrained(b), elsewhere: elsewhere}
 }
 
-func (r Ranking) order(all []successor) (names []string) {
+func orderSuccessors(all []successor) (names []string) {
 	farBehind := func(x successor) bool {
 		return slices.ContainsFunc(all, func(y successor) bool {
 			return compareFlaws(x, y) == 0 && x.LSN+maxCandidateLag < y.LSN
@@ -52,7 +54,7 @@ func (r Ranking) order(all []successor) (names []string) {
 		return cmp.Or(
 			compareFlaws(x, y),
 			falseFirst(farBehind(x), farBehind(y)),
-			falseFirst(x.Zone != r.PreferZone, y.Zone != r.PreferZone),
+			falseFirst(x.elsewhere, y.elsewhere),
 			cmp.Compare(y.Priority, x.Priority),
 			cmp.Compare(x.Candidate, y.Candidate),
 		)

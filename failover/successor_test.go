@@ -44,7 +44,16 @@ func TestRanking(t *testing.T) {
 		check(f.name, f.add, i+1)
 	}
 	check("drained", func(b *Beat) { b.Run = "drained" }, 3)
+	check("stopping", func(b *Beat) { b.Reported = &Condition{Stopping: true} }, 3)
 	check("without a client port", func(b *Beat) { b.Service = &Service{} }, 3)
+}
+
+func TestZonesCountOnlyIfOneIsPreferred(t *testing.T) {
+	beats := map[string]Beat{"b": {}, "c": {Zone: "east", Priority: 1}}
+	got := Ranking{}.Order([]string{"b", "c"}, func(n string) Beat { return beats[n] })
+	if got[0] != "c" {
+		t.Errorf("the order is %v", got)
+	}
 }
 
 // A node is far behind only in comparison with those that could be chosen in its place.
@@ -99,5 +108,12 @@ func TestRivalsCompareOnlyTheirPolls(t *testing.T) {
 	d.self.Members = &Members{Intent: Intent{Drained: map[string]string{"c": "drained"}}}
 	if d.outranks(Poll{Candidate: "c", Priority: 10}) || !d.outranks(Poll{Candidate: "c"}) {
 		t.Error("b and c do not agree on who is the better candidate")
+	}
+	if !d.outranks(Poll{Candidate: "c", Priority: 10, Zone: "east"}) {
+		t.Error("b does not compare zones as a rival of release 0.7.0 does")
+	}
+	d.self.SetCondition(Condition{Stopping: true})
+	if !d.ownPoll().Limited || d.outranks(Poll{Candidate: "c"}) {
+		t.Error("the poll of b does not show that it is about to stop")
 	}
 }

@@ -11,10 +11,11 @@ import (
 
 // pollOf returns the Poll that the sender of b would send as a candidate.
 func pollOf(b Beat) Poll {
+	c := b.Condition()
 	return Poll{
-		Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Full: b.Full, Limited: b.Limited,
+		Candidate: b.Node, Epoch: b.Epoch, Lagged: b.Lagged, Full: b.Full,
 		Sick: b.Sick, Priority: b.Priority, Zone: b.Zone, LSN: b.Position.LSN, Blank: b.Blank,
-		Slow: b.Condition().Slow(),
+		Slow: c.Slow(), Limited: b.Limited || c.Stopping,
 	}
 }
 
@@ -24,13 +25,10 @@ func (d *Detector) ownPoll() Poll {
 	return c
 }
 
-func (d *Detector) ranking() Ranking {
-	return Ranking{PreferZone: d.o.PreferZone, Members: d.self.Members}
-}
-
 // rank orders data nodes, which may include this one, by their heartbeats.
 func (d *Detector) rank(nodes []string) []string {
-	return d.ranking().Order(nodes, func(n string) Beat {
+	r := Ranking{PreferZone: d.o.PreferZone, Members: d.self.Members}
+	return r.Order(nodes, func(n string) Beat {
 		if n == d.o.Node {
 			return d.self.Beat
 		}
@@ -40,9 +38,13 @@ func (d *Detector) rank(nodes []string) []string {
 
 // outranks reports whether this node is a better candidate than the peer that has sent p. It uses
 // only the two polls, so that both agree, whatever else they know and whichever release they run.
-// Otherwise each could refuse the other for good.
+// Otherwise each could refuse the other for good. So it also follows releases up to 0.7.0 in
+// preferring a node without a zone if no zone is preferred.
 func (d *Detector) outranks(p Poll) bool {
-	return d.ranking().order([]successor{{Poll: d.ownPoll()}, {Poll: p}})[0] == d.o.Node
+	rival := func(p Poll) successor {
+		return successor{Poll: p, elsewhere: p.Zone != d.o.PreferZone}
+	}
+	return orderSuccessors([]successor{rival(d.ownPoll()), rival(p)})[0] == d.o.Node
 }
 
 // pollTimeout returns how long a candidate waits for votes. A vote travels in the answer to a
