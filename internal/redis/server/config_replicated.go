@@ -69,12 +69,10 @@ func (c *call) replicateSetting(name, value string) error {
 	s := c.s.srv
 	module := moduleOfParam(name)
 	switch {
-	case module != nil && c.ctx == nil, module != nil && c.Txn != nil:
-		return errors.New("it cannot be set inside a transaction")
-	case c.Txn != nil: // inside EXEC
+	case module == nil && c.Txn != nil: // inside EXEC
 		return c.Txn.StoreSetting(name, value)
-	case c.ctx == nil:
-		return nil
+	case c.ctx == nil, c.Txn != nil:
+		return errors.New("it cannot be set inside a transaction")
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, s.opts.ForwardWait)
 	defer cancel()
@@ -93,13 +91,11 @@ func (c *call) replicateSetting(name, value string) error {
 		return s.EnableModule(ctx, module)
 	case module != nil:
 		return s.disableModule(c.ctx, module)
-	case c.groupStatus().Role != backend.RoleActive:
-		return nil // there is no active to forward to
 	}
 	return commitRecord(ctx, s.opts.Backend.Submit, func(t *kv.Txn) error {
-		if !t.CanStoreScripts() {
-			// Some node could not read the record, so the value stays local until the next restart.
-			return nil
+		if !t.CanStoreScripts() { // some node could not read the record
+			return errors.New("it cannot be stored until all data nodes have connected and run a " +
+				"release after 0.1.0; start or upgrade them, or set client.events on each node")
 		}
 		return t.StoreSetting(name, value)
 	})
