@@ -380,6 +380,12 @@ func printPromoteResult(w io.Writer, out admin.PromoteResult) {
 }
 
 func printPromotePlan(w io.Writer, out admin.PromoteResult) {
+	if out.Already && !out.Allowed && out.Epoch == out.Previous {
+		fmt.Fprintf(w, "plan: %s would stay the active at epoch %d\n", out.Node, out.Epoch)
+		fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
+		printPlanRefusal(w, out)
+		return
+	}
 	fmt.Fprintf(w, "plan: %s would become active at epoch %d (now: %d)\n", out.Node, out.Epoch, out.Previous)
 	fmt.Fprintf(w, "  continues at LSN %d%s; replays %s, about %.2f s\n", out.From.LSN, logSourceText(out), plural.Count(out.Replay, "record"), out.ReplaySec)
 	fmt.Fprintf(w, "  synchronous standbys: %s\n", out.Sync)
@@ -397,13 +403,17 @@ func printPromotePlan(w io.Writer, out admin.PromoteResult) {
 		printSteps(w, out)
 	}
 	if !out.Allowed {
-		refusals := admin.RefusalsOf(out, nil)
-		fmt.Fprintln(w, "  it would be REFUSED:")
-		for _, r := range refusals {
-			fmt.Fprintf(w, "    - %s\n", r.Fact)
-		}
-		printRemedies(w, refusals, admin.AllOverridable(refusals))
+		printPlanRefusal(w, out)
 	}
+}
+
+func printPlanRefusal(w io.Writer, out admin.PromoteResult) {
+	refusals := admin.RefusalsOf(out, nil)
+	fmt.Fprintln(w, "  it would be REFUSED:")
+	for _, r := range refusals {
+		fmt.Fprintf(w, "    - %s\n", r.Fact)
+	}
+	printRemedies(w, refusals, admin.AllOverridable(refusals))
 }
 
 // printSteps prints the steps of a plan, and the consent that they require.

@@ -53,3 +53,18 @@ func TestPlanListsSteps(t *testing.T) {
 		t.Errorf("the plan is:\n%s", &out)
 	}
 }
+
+func TestRefusedSyncPlanDescribesNoPromotion(t *testing.T) {
+	var got strings.Builder
+	out := admin.PromoteResult{
+		Node: "a", Plan: true, Already: true, Epoch: 2, Previous: 2,
+		Refusals: []admin.Refusal{{Fact: "it would be undone", Remedy: "stop b"}},
+	}
+	printPromotePlan(&got, out)
+	want := "plan: a would stay the active at epoch 2\n" +
+		"  synchronous standbys: " + out.Sync.String() + "\n" +
+		"  it would be REFUSED:\n    - it would be undone\nWhat to do:\n  - stop b\n"
+	if got.String() != want {
+		t.Errorf("got:\n%s", &got)
+	}
+}

@@ -3,9 +3,7 @@ package group
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"repld/failover"
 	"repld/internal/group/peers"
@@ -13,13 +11,8 @@ import (
 	"repld/internal/operate/admin"
 )
 
-const (
-	// standbyAnswerTimeout is how long a lower k waits for standbys that are not yet suspected.
-	standbyAnswerTimeout = 500 * time.Millisecond
-
-	lastingSyncChange = "for a lasting change, set sync.k on every node and restart them in turn " +
-		"(with 0, a failover loses writes, and is automatic only with failover.max_loss_records)"
-)
+const lastingSyncChange = "for a lasting change, set sync.k on every node and restart them in " +
+	"turn (with 0, a failover loses writes, and is automatic only with failover.max_loss_records)"
 
 // setSync changes k on the node that is already the active. In a dry run it changes nothing.
 func (p *promotion) setSync(ctx context.Context) (admin.PromoteResult, error) {
@@ -49,12 +42,17 @@ func (p *promotion) setSync(ctx context.Context) (admin.PromoteResult, error) {
 // checkSyncLasts refuses a lower k that the sync set's manager would undo at once. It asks the
 // standbys, because an operator may know of a failure before the failure detector does.
 func (p *promotion) checkSyncLasts(ctx context.Context) *failover.Refusal {
-	ready := p.syncSet.WouldUndo(*p.req.Sync)
-	ctx, cancel := context.WithTimeout(ctx, standbyAnswerTimeout)
-	defer cancel()
-	ready = slices.DeleteFunc(ready, func(standby string) bool {
-		return p.peers.Call(ctx, standby, peers.PathSurvey, nil, new(failover.Answer)) != nil
-	})
+	ask := func(ctx context.Context, standby string) (a failover.Answer, err error) {
+		err = p.peers.Call(ctx, standby, peers.PathSurvey, nil, &a)
+		return a, err
+	}
+	standbys := p.peers.WithPeers(p.syncSet.WouldUndo(*p.req.Sync))
+	var ready []string
+	for _, a := range standbys.Survey(ctx, false, peers.SurveyOptions{}, ask) {
+		if a.Reachable {
+			ready = append(ready, a.Node)
+		}
+	}
 	k := p.policy.nextEpochSyncSet().K
 	if len(ready) == 0 || len(ready) < k {
 		return nil

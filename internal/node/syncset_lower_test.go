@@ -1,8 +1,11 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -110,6 +113,34 @@ func TestLowerSyncIsRefusedWhileStandbyIsReady(t *testing.T) {
 		c.promote("a")
 		c.waitSettled("a")
 		c.waitSyncRestored("a", 0)
+	})
+}
+
+// Each standby answers in time, although two answers in turn would be too late.
+func TestLowerSyncIsRefusedWithDistantStandbys(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const roundTrip = 300 * time.Millisecond
+		var c *cluster
+		var distant atomic.Bool
+		c = newCluster(t, 2, func(name string, o *Options) {
+			useDefaultHeartbeats(o)
+			o.Dial = func(ctx context.Context, to string) (net.Conn, error) {
+				return c.network.dial(ctx, name, to, func(size int) time.Duration {
+					if distant.Load() {
+						return roundTrip / 2
+					}
+					return lanDelay(size)
+				})
+			}
+		}, "a", "b", "c")
+		c.start()
+		c.promote("a")
+		c.waitSettled("a")
+		distant.Store(true)
+		_, err := c.nodes["a"].promote(admin.PromoteRequest{Sync: new(1)})
+		if !refused(err) || !strings.Contains(err.Error(), "caught up (b, c)") {
+			t.Fatalf("got %v", err)
+		}
 	})
 }
 
