@@ -19,6 +19,8 @@ const (
 	KindCall = "token" // one request to another voter and its response
 )
 
+const defaultElection = 600 * time.Millisecond
+
 // Options configure a Store. The zero value of a field means its default.
 type Options struct {
 	FS     vfs.FS   // default vfs.Default
@@ -66,7 +68,7 @@ func (o *Options) EnsureDefaults() {
 		o.FS = vfs.Default
 	}
 	if o.Election == 0 {
-		o.Election = 600 * time.Millisecond
+		o.Election = defaultElection
 	}
 	if o.Timeout == 0 {
 		o.Timeout = 10 * time.Second

@@ -376,15 +376,20 @@ func (s *Store) removeVoter(ctx context.Context, r *raft.Raft, id raft.ServerID)
 }
 
 // placeLeadership keeps the leadership off slow disks and off the active, until ctx ends. Losing
-// the active then requires no Raft election. Witnesses are the preferred leaders.
+// the active then requires no Raft election. Witnesses are the preferred leaders. It also makes all
+// changes to Raft's timeouts.
 func (s *Store) placeLeadership(ctx context.Context) {
 	t := s.o.Bell.Ticker(max(s.o.Election/4, 10*time.Millisecond), quiesce.Interval)
 	defer t.Stop()
 	var retryAt time.Time // set after a failed transfer
 	previous := ""        // successor at the previous tick
+	firstElection := s.firstElectionTimer()
 	for {
 		select {
 		case <-t.C:
+		case <-firstElection:
+			s.expireHeartbeatTimer()
+			continue
 		case <-ctx.Done():
 			return
 		}

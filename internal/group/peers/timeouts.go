@@ -24,7 +24,7 @@ const (
 type Timeouts struct{ Suspect, Lease time.Duration }
 
 // maxNetworkLease sustains round trips of 2 s. A longer lease is meant for pauses of a host, and
-// would only delay the start of the token log.
+// would only delay the elections of the token log.
 const maxNetworkLease = 2500 * time.Millisecond
 
 // lease returns a time within which every answer arrives that can sustain the lease.
@@ -50,7 +50,7 @@ func (t Timeouts) Heartbeat(interval time.Duration) time.Duration {
 }
 
 // RaftElection returns the election timeout of the token store. A configured value other than the
-// default is kept. The margin over a round trip is small, because a new cluster waits this long.
+// default is kept. The margin over a round trip is small, because a split vote costs this long.
 func (t Timeouts) RaftElection(configured time.Duration) time.Duration {
 	if configured != 0 && configured != defaultRaftElection {
 		return configured
