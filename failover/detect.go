@@ -372,7 +372,7 @@ func (d *Detector) actAsStandby() {
 		return
 	}
 	if e.polling {
-		if d.now-e.polledAt >= d.o.pollTimeout() {
+		if d.now-e.polledAt > d.o.pollTimeout() {
 			d.schedulePollRetry(d.describePollTimeout(), 0)
 		}
 		return

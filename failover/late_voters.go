@@ -31,6 +31,14 @@ func (q *takeoverEval) checkInTime(node string, check func(*takeoverEval) *Refus
 	return newRefusal(ReasonNoQuorum, q.describeLate(node, late), remedyLateVoters)
 }
 
+// lacksTimelyMajority reports whether node, as the active, would get no lease because voters answer
+// it too late. No promotion helps then.
+func (q *takeoverEval) lacksTimelyMajority(node string) bool {
+	late := q.Stands[node].Late
+	inTime := func(voter string) bool { return q.answers[voter].Reachable && late[voter] == 0 }
+	return len(late) > 0 && q.Meant() && !q.Members.tally(node, q.voters(), q.Away, inTime).won
+}
+
 // describeLate says which of voters answer node too late, or returns "" if none does.
 func (p *TakeoverInput) describeLate(node string, voters []string) string {
 	var facts []string

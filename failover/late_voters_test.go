@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -26,23 +27,35 @@ func TestStopDoesNotRelyOnLateVoter(t *testing.T) {
 	}
 }
 
-// R30: if late votes leave a group without an active, a remedy is for those.
+// R30: if late votes keep a group from writing, a remedy is for those. A promotion is none, unless
+// the active needs no lease.
 func TestRemedyForLateVoter(t *testing.T) {
-	p := pair()
-	lateWitness(&p)
-	p.Without, p.Answers = "", p.Answers[1:]
-	delete(p.Stands, "a")
-	if got := Remedies(p); !strings.Contains(strings.Join(got, "\n"), remedyLateVoters) {
-		t.Errorf("the remedies are %q", got)
+	for _, c := range []struct {
+		active, down string
+		paused       bool
+	}{{"", "a", false}, {"a", "b", false}, {"", "a", true}} {
+		p := pair()
+		lateWitness(&p)
+		p.Without = c.active
+		p.Answers = slices.DeleteFunc(p.Answers, func(a Answer) bool { return a.Node == c.down })
+		delete(p.Stands, c.down)
+		for n, s := range p.Stands {
+			s.Paused = c.paused
+			p.Stands[n] = s
+		}
+		got := strings.Join(Remedies(p), "\n")
+		if !strings.Contains(got, remedyLateVoters) || strings.Contains(got, "promote") != c.paused {
+			t.Errorf("%+v: the remedies are %q", c, got)
+		}
 	}
 }
 
-// R30: a vote counts for as long as an answer could give a lease. After that, the candidate names
-// the voter and a remedy.
+// R30, R36: a vote counts for as long as an answer sustains a lease. After that, the candidate
+// names the voter and a remedy.
 func TestVoteCountsWithinLease(t *testing.T) {
 	const ms Mono = 1e6
 	for roundTrip, want := range map[Mono]string{
-		250 * ms: "promote", 450 * ms: "promote", 550 * ms: "w did not vote within 500 ms; shorten",
+		250 * ms: "promote", 400 * ms: "promote", 420 * ms: "w did not vote within 400 ms; shorten",
 	} {
 		d := NewDetector(DetectorOptions{
 			Node: "b", Nodes: []string{"a", "b"}, Witnesses: []string{"w"}, Automatic: true,

@@ -27,6 +27,14 @@ type LeaseOptions struct {
 	Margin   Mono // subtracted from the lease to allow for clock drift
 }
 
+// LeaseMargin returns the part of a lease, one tenth, that the active leaves unused to allow for
+// clock drift.
+func LeaseMargin(lease Mono) Mono { return lease / 10 }
+
+// MaxRoundTrip returns the time within which an answer must arrive to be of use for a lease. The
+// lease counts from the time of sending, less one margin. A second margin must be left to serve in.
+func MaxRoundTrip(lease Mono) Mono { return lease - 2*LeaseMargin(lease) }
+
 // Lease tracks how long the active may serve linearizable reads (R14). A voter that acks a
 // heartbeat promises that, for a duration of its choice, it will not let a new active start
 // serving. The voter receives the heartbeat after it was sent, so the active may count that

@@ -19,7 +19,8 @@ func Remedies(p TakeoverInput) []string {
 	active := p.Without
 	p.Without = ""
 	q, forecast := newTakeoverEval(p), TakeOver(p)
-	repairs, able := q.repairs(), q.firstWritable(forecast.Able)
+	repairs := q.repairs()
+	able := q.firstWritable(slices.DeleteFunc(slices.Clone(forecast.Able), q.lacksTimelyMajority))
 	switch {
 	case active == "" && len(forecast.Heirs) > 0:
 		return nil
@@ -31,11 +32,15 @@ func Remedies(p TakeoverInput) []string {
 		return append(repairs, q.lossyPromotion(true)...)
 	case q.Unread != "":
 		return append(repairs, "make the token store available")
+	case q.lacksTimelyMajority(active):
+		return repairs
 	case active != "" && !q.condition(active).Full && !q.Shared:
 		// The standbys cannot learn of the change, so it needs consent.
 		return append(repairs, "to go on without them, if they will not be promoted: "+q.lowerSyncCommand(active)+" --allow-data-loss")
 	case active != "" && !q.condition(active).Full:
 		return append(repairs, q.lowerSyncCommand(active))
+	case able == "" && len(forecast.Able) > 0: // they lack only a timely majority
+		return repairs
 	case able == "" && len(q.healthRepairs()) > 0: // no data has to be given up for those
 		return append(repairs, q.releases()...)
 	case able == "":

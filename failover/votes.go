@@ -48,8 +48,9 @@ func (d *Detector) outranks(p Poll) bool {
 }
 
 // pollTimeout returns how long a candidate waits for votes. A vote travels in the answer to a
-// heartbeat, so it counts for as long as such an answer could give a lease (R30).
-func (o DetectorOptions) pollTimeout() Mono { return max(o.Lease, 2*max(o.Interval, o.Suspect/5)) }
+// heartbeat, so it counts for as long as such an answer sustains a lease (R30). A later one would
+// elect an active that steps down for lack of a lease, again and again (R36).
+func (o DetectorOptions) pollTimeout() Mono { return max(MaxRoundTrip(o.Lease), 2*o.Interval) }
 
 // describePollTimeout returns why the poll that has just timed out has failed.
 func (d *Detector) describePollTimeout() string {

@@ -8,10 +8,9 @@ import (
 	"repld/internal/group/heartbeat"
 )
 
-// maxRoundTrip returns the time within which an answer must arrive to be of use for a lease. The
-// lease counts from the time of sending, less one margin. A second margin must be left to serve in.
+// maxRoundTrip is [failover.MaxRoundTrip] for a duration.
 func maxRoundTrip(lease time.Duration) time.Duration {
-	return lease - 2*time.Duration(LeaseMargin(lease))
+	return time.Duration(failover.MaxRoundTrip(failover.Mono(lease)))
 }
 
 // recordAnswer notes a peer's answer to the heartbeat that was sent at sent.

@@ -154,6 +154,7 @@ func (v *Voter) RenewLease(l *Lease) bool {
 	return l.Wait(context.Background(), v.o.Lease, v.LeaseLapseExpected)
 }
 
-// LeaseMargin returns the part of the lease, one tenth, that the active leaves unused to allow for
-// clock drift.
-func LeaseMargin(lease time.Duration) failover.Mono { return failover.Mono(lease / 10) }
+// LeaseMargin is [failover.LeaseMargin] for a duration.
+func LeaseMargin(lease time.Duration) failover.Mono {
+	return failover.LeaseMargin(failover.Mono(lease))
+}
