@@ -105,6 +105,7 @@ func (o *Options) VoterOptions(mesh *replicate.Mesh, node election.Node, logger 
 		Mesh:         mesh,
 		Interval:     o.Heartbeat.Interval,
 		Timeout:      o.Timeouts().Heartbeat(o.Heartbeat.Interval),
+		DialTimeout:  o.Timeouts().HeartbeatDial(o.Heartbeat.Interval),
 		Proxied:      o.Heartbeat.Proxied,
 		Lease:        o.Failover.Lease,
 		Clock:        o.Clock,

@@ -72,6 +72,7 @@ type Options struct {
 	Mesh         *replicate.Mesh
 	Interval     time.Duration
 	Timeout      time.Duration // see [heartbeat.Options]
+	DialTimeout  time.Duration // see [heartbeat.Options]
 	Proxied      bool          // see [heartbeat.Options]
 	Grants       bool          // see [heartbeat.Ack]
 	Lease        time.Duration
@@ -143,13 +144,14 @@ func New(o Options) (v *Voter, err error) {
 	v.promise.Length = failover.Mono(o.Lease)
 	v.agent, err = heartbeat.NewAgent(heartbeat.Options{
 		Peers: v.paths, Interval: o.Interval, Dial: v.dial, Clock: o.Clock, Logger: o.Logger, Quiescence: o.Quiescence, RoundRobin: o.RoundRobin,
-		Timeout:    o.Timeout,
-		Proxied:    o.Proxied,
-		HasSession: func(peer string) bool { return o.Mesh.Speaks(peer, 0) },
-		Beat:       v.nextHeartbeat,
-		OnRequest:  v.handleRequest,
-		OnResponse: v.handleResponse,
-		Lost:       func(peer string) { v.PostEvent(failover.LinkLost{Node: peer}) },
+		Timeout:     o.Timeout,
+		DialTimeout: o.DialTimeout,
+		Proxied:     o.Proxied,
+		HasSession:  func(peer string) bool { return o.Mesh.Speaks(peer, 0) },
+		Beat:        v.nextHeartbeat,
+		OnRequest:   v.handleRequest,
+		OnResponse:  v.handleResponse,
+		Lost:        func(peer string) { v.PostEvent(failover.LinkLost{Node: peer}) },
 		Refused: func(peer string) {
 			v.peerStates.of(peer).refused.Store(int64(o.Clock()))
 			v.PostEvent(failover.LinkRefused{Node: peer})

@@ -23,8 +23,10 @@ type Options struct {
 	Peers func() ([]Path, <-chan struct{})
 	// Between heartbeats to a peer, default 100 ms.
 	Interval time.Duration
-	// Limits a dial, a write, and the wait for a response; default ten intervals.
+	// Limits a write, and the wait for a response; default ten intervals.
 	Timeout time.Duration
+	// Limits Dial; default Timeout.
+	DialTimeout time.Duration
 	// Includes the node handshake.
 	Dial func(ctx context.Context, to Path) (net.Conn, error)
 	// Returns this node's current state.
@@ -57,6 +59,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.Timeout == 0 {
 		o.Timeout = 10 * o.Interval
+	}
+	if o.DialTimeout == 0 {
+		o.DialTimeout = o.Timeout
 	}
 	if o.HasSession == nil {
 		o.HasSession = func(string) bool { return false }
@@ -224,7 +229,7 @@ func (l *link) run(ctx context.Context) {
 }
 
 func (l *link) dial(ctx context.Context) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, l.agent.o.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, l.agent.o.DialTimeout)
 	defer cancel()
 	return l.agent.o.Dial(ctx, l.to)
 }

@@ -44,9 +44,15 @@ func (t Timeouts) Forecast(roundTrip time.Duration) time.Duration {
 // Status returns how long an operator's query waits for another node, which may run a survey.
 func (t Timeouts) Status() time.Duration { return max(StatusTimeout, t.roundTrips(4), 2*t.lease()) }
 
-// Heartbeat returns the limit of a dial for heartbeats, with its handshakes, and of each response.
+// Heartbeat returns the limit of the response to a heartbeat.
 func (t Timeouts) Heartbeat(interval time.Duration) time.Duration {
 	return max(10*interval, t.roundTrips(5), 2*t.lease())
+}
+
+// HeartbeatDial returns the limit of a dial for heartbeats. The handshakes of TCP, TLS and the
+// nodes take four round trips.
+func (t Timeouts) HeartbeatDial(interval time.Duration) time.Duration {
+	return max(t.Heartbeat(interval), 4*t.lease())
 }
 
 // RaftElection returns the election timeout of the token store. A configured value other than the

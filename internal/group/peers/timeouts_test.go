@@ -38,6 +38,7 @@ func TestTimeoutsFollowLease(t *testing.T) {
 		for name, c := range map[string]struct{ got, least time.Duration }{
 			"survey":   {limits.Survey(), roundTrip},
 			"election": {limits.RaftElection(0), roundTrip * 3 / 2},
+			"dial":     {limits.HeartbeatDial(100 * time.Millisecond), 5 * roundTrip},
 			"token":    {limits.Steps().Token, 3 * roundTrip},
 			"forecast": {limits.Forecast(roundTrip), 3 * roundTrip},
 		} {
