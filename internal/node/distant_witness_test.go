@@ -23,7 +23,7 @@ func TestStandbyDeathWithDistantWitness(t *testing.T) {
 		t.Run(leader, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				took := pauseAtStandbyDeath(t, roundTrip, leader == "standby")
-				t.Logf("the write took %v", took) // the manual has this pause
+				t.Logf("the write took %v", took)
 				if took > limit {
 					t.Errorf("want at most %v", limit)
 				}

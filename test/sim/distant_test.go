@@ -53,8 +53,7 @@ func (d *badDay) forecast() admin.TakeoverForecast {
 	return admin.ValueOrZero(d.first.running().node.Status(context.Background(), false).TakeOver)
 }
 
-// R18, R30: a witness that sustains the lease also elects, as the status says. The manual has these
-// pauses.
+// R18, R30: a witness that sustains the lease also elects, as the status says.
 func TestPausesWithDistantVoters(t *testing.T) {
 	const ms = time.Millisecond
 	for _, c := range []struct {
