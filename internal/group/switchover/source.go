@@ -239,12 +239,25 @@ func (h *Source) prepareTarget(ctx context.Context, to, reason string) error {
 	if err == nil || errors.As(err, &fault) && fault.Status == http.StatusNotFound {
 		return nil // an older version returns 404 and does all work when it takes over
 	}
-	failure := &admin.Error{Code: admin.CodeFailed, Message: fmt.Sprintf("switchover to %s: nothing was changed: %v", to, err)}
-	if fault != nil {
+	return errUnprepared(to, err, context.Cause(ctx))
+}
+
+// errUnprepared explains the error of a preparation. canceled is why its context has ended, or nil.
+func errUnprepared(to string, err, canceled error) *admin.Error {
+	failure := &admin.Error{Code: admin.CodeFailed}
+	if fault, ok := errors.AsType[*peers.Error](err); ok {
 		failure.Code, failure.Reason, failure.Remedy = fault.Code, fault.Reason, fault.Remedy
+	} else if canceled != nil {
+		err = canceled
 	}
+	if errors.Is(err, errSuspected) { // also for a moment after its stream has returned
+		failure.Code, failure.Remedy = admin.CodeRefused, "try again once replctl status shows it as healthy"
+	}
+	failure.Message = fmt.Sprintf("switchover to %s: nothing was changed: %v", to, err)
 	return failure
 }
+
+var errSuspected = errors.New("does not answer any more")
 
 // CancelOnSuspicion returns a context that is canceled when node is suspected to have failed, so
 // that a switchover to it stops blocking writes.
@@ -257,7 +270,7 @@ func (h *Source) CancelOnSuspicion(ctx context.Context, node string) (context.Co
 			select {
 			case <-t.C:
 				if h.o.Suspected(node) {
-					cancel(fmt.Errorf("node %s does not answer any more", node))
+					cancel(fmt.Errorf("node %s %w", node, errSuspected))
 					return
 				}
 			case <-ctx.Done():
