@@ -6,5 +6,5 @@
 // Values are written in the plain encodings that Redis 5.0 and later can read, as sequences of
 // strings. The exceptions are streams, which use listpacks and need Redis 7.0, and hashes with
 // field expiry, which need Redis 7.4. For the data types that repld supports, the reader accepts
-// every encoding that Redis 2.6 to 8.8 and Valkey 7 to 9 write.
+// every encoding that Redis 2.6 to 8.8 and Valkey 7 to 9 write, whatever version the input states.
 package rdb

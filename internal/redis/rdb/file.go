@@ -28,6 +28,8 @@ const (
 	typeArray     = 28 // Redis 8.8
 )
 
+const arrayValue = "value of the type array"
+
 // A large value is split into parts of about this size.
 const (
 	partItems = 1000
@@ -88,9 +90,11 @@ func Open(r io.Reader) (*File, error) {
 	if f.err != nil || !f.valkey && f.Format[:5] != "REDIS" {
 		return nil, notRDBError(f.Format)
 	}
-	if _, err := strconv.ParseUint(f.Format[9-digits:], 10, 16); err != nil {
+	version, err := strconv.ParseUint(f.Format[9-digits:], 10, 16)
+	if err != nil {
 		return nil, ErrNotRDB
 	}
+	f.version = int(version)
 	return f, nil
 }
 
@@ -195,6 +199,10 @@ func (f *File) readError() error {
 
 // readKey reads a key and its value.
 func (f *File) readKey(kind byte) {
+	if !f.knowsType(kind) {
+		f.refuseEncoding(kind)
+		return
+	}
 	f.part.Key, f.part.First = f.readString(), true
 	f.partStart = f.src.position()
 	switch kind {
@@ -207,17 +215,9 @@ func (f *File) readKey(kind byte) {
 		f.emitObject(o, true)
 	case typeArray:
 		f.skipArray()
-		f.part.Unknown = "value of the type array"
+		f.part.Unknown = arrayValue
 		f.emitObject(nil, true)
-	case typeModuleOld:
-		f.stopErr = f.formatError(fmt.Sprintf("key %.100q holds a module value in an old format that cannot be skipped", f.part.Key))
-		f.fail()
 	default:
-		if !f.supportsType(kind) {
-			f.stopErr = f.formatError(fmt.Sprintf("key %.100q holds a value of type %d, which this version does not know", f.part.Key, kind))
-			f.fail()
-			return
-		}
 		if o := f.object(kind); f.err == nil {
 			f.emitObject(o, true)
 		}
@@ -225,14 +225,14 @@ func (f *File) readKey(kind byte) {
 	f.part.ExpireAt, f.part.Unknown = 0, ""
 }
 
-func (f *File) supportsType(kind byte) bool {
-	switch kind {
-	case 8, 9, 23:
-		return false
-	case typeHashValkey:
-		return f.valkey
+// refuseEncoding ends the reading, because nothing shows where the next key begins.
+func (f *File) refuseEncoding(kind byte) {
+	where := fmt.Sprintf("%s at byte %d", f.Format, f.Position())
+	if kind < firstOpcode {
+		where += fmt.Sprintf(", key %.100q", f.readString())
 	}
-	return kind <= typeHashTTLListpack || kind == typeStream4 || kind == typeStream5
+	f.stopErr = fmt.Errorf("%s: %w: %w", where, ErrFormat, f.unknown(kind))
+	f.fail()
 }
 
 func (f *File) emitObject(o *Object, last bool) {

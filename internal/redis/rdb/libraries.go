@@ -18,8 +18,7 @@ func EncodeLibraries(sources [][]byte) []byte {
 
 // DecodeLibraries decodes a FUNCTION DUMP payload from repld or Redis.
 func DecodeLibraries(b []byte) (sources [][]byte, err error) {
-	b, err = stripFooter(b)
-	r := &reader{b: b}
+	r, err := openPayload(b)
 	for err == nil && len(r.b) > 0 {
 		if r.u8() != typeLibrary {
 			r.fail()
@@ -27,16 +26,4 @@ func DecodeLibraries(b []byte) (sources [][]byte, err error) {
 		sources, err = append(sources, r.readString()), r.err
 	}
 	return sources, err
-}
-
-// stripFooter verifies the version and checksum at the end of b and returns b without them.
-func stripFooter(b []byte) ([]byte, error) {
-	if len(b) < footerLen {
-		return nil, ErrChecksum
-	}
-	foot := b[len(b)-footerLen:]
-	if !supportedVersion(foot) || binary.LittleEndian.Uint64(foot[2:]) != crcSum(b[:len(b)-8]) {
-		return nil, ErrChecksum
-	}
-	return b[:len(b)-footerLen], nil
 }

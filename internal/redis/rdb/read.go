@@ -1,6 +1,7 @@
 package rdb
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"math"
@@ -11,7 +12,7 @@ import (
 
 // Errors returned by Decode.
 var (
-	ErrChecksum = errors.New("version or checksum are wrong")
+	ErrChecksum = errors.New("the checksum is wrong")
 	ErrFormat   = errors.New("bad data format")
 )
 
@@ -19,9 +20,9 @@ var (
 type reader struct {
 	b   []byte
 	err error
+	dialect
 
 	src       *source       // if set, input comes from this file instead of b
-	valkey    bool          // the input is from Valkey, where type 22 has its own meaning
 	parts     func(*Object) // receives large values in parts; if nil, they are read whole
 	partStart int64         // file offset at which the current part starts
 
@@ -222,25 +223,37 @@ func DecodeWithin(b []byte, reserve func(bytes int) error) (*Object, error) {
 	if len(b) < footerLen+1 {
 		return nil, ErrChecksum
 	}
-	foot := b[len(b)-footerLen:]
-	if !supportedVersion(foot) || binary.LittleEndian.Uint64(foot[2:]) != crcSum(b[:len(b)-8]) {
-		return nil, ErrChecksum
+	r, err := openPayload(b)
+	if err != nil {
+		return nil, err
 	}
-	r := &reader{b: b[:len(b)-footerLen], valkey: binary.LittleEndian.Uint16(foot) == versionValkey}
 	r.reserve = reserve
-	o := r.object(r.u8())
+	kind := r.u8()
+	if !r.knowsType(kind) {
+		return nil, r.unknown(kind)
+	}
+	o := r.object(kind)
 	if len(r.b) > 0 {
 		r.fail()
 	}
 	return o, r.err
 }
 
-// supportedVersion reports whether the version in a payload's footer can be read.
-func supportedVersion(foot []byte) bool {
-	v := binary.LittleEndian.Uint16(foot)
-	return v <= maxVersion || v == versionValkey
+// openPayload verifies the checksum at the end of b, and returns a reader without the footer.
+func openPayload(b []byte) (*reader, error) {
+	if len(b) < footerLen {
+		return nil, ErrChecksum
+	}
+	foot := b[len(b)-footerLen:]
+	if binary.LittleEndian.Uint64(foot[2:]) != crcSum(b[:len(b)-8]) {
+		return nil, ErrChecksum
+	}
+	version := int(binary.LittleEndian.Uint16(foot))
+	d := dialect{valkey: version >= firstValkeyVersion, version: version}
+	return &reader{b: b[:len(b)-footerLen], dialect: d}, nil
 }
 
+// object reads a value of a type that the dialect knows.
 func (r *reader) object(kind byte) *Object {
 	switch kind {
 	case typeString:
@@ -281,13 +294,15 @@ func (r *reader) object(kind byte) *Object {
 	case typeZSetPack, typeZSetZip:
 		return r.zsetFromPairs(r.listpackOrZiplist(kind == typeZSetPack))
 	case typeHashValkey:
-		if r.valkey {
-			return r.hashValkey()
-		}
+		return r.hashValkey()
 	case typeModule:
-		if o, ok := r.module(); ok {
+		o, ok := r.module()
+		if ok {
 			return o
 		}
+		r.err = cmp.Or[error](r.err, &EncodingError{"a " + DescribeModuleValue(o.Module)})
+	case typeArray:
+		r.err = &EncodingError{"a " + arrayValue}
 	case typeListZip:
 		return &Object{Type: List, Items: r.listpackOrZiplist(false)}
 	case typeListQuick, typeListQuick2:

@@ -17,6 +17,7 @@ const (
 	typeZSetText    = 3
 	typeHash        = 4
 	typeZSet        = 5
+	typeHashZipmap  = 9 // before Redis 2.6
 	typeListZip     = 10
 	typeSetIntegers = 11
 	typeZSetZip     = 12
@@ -37,8 +38,6 @@ const (
 const (
 	version       = 9  // written by default; Redis 5.0 and later can read it
 	versionRedis7 = 10 // written for streams and functions
-	maxVersion    = 14 // the newest version that can be read (Redis 8.8)
-	versionValkey = 80 // written by Valkey 9
 	footerLen     = 2 + 8
 	nodeLength    = 100 // stream entries per listpack
 )

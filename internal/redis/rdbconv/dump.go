@@ -238,11 +238,14 @@ func cmdRestore(c *call) error {
 		return c.Fail("ERR Invalid TTL value, must be >= 0")
 	}
 	value, err := rdb.DecodeWithin(c.Args[3], c.Reserve)
+	_, unknown := errors.AsType[*rdb.EncodingError](err)
 	switch {
 	case c.W.Overflow():
 		return err
 	case errors.Is(err, rdb.ErrChecksum):
 		return c.Fail("ERR DUMP payload version or checksum are wrong")
+	case unknown:
+		return resp.Errorf("ERR", "Bad data format: %v", err)
 	case err != nil || value.Type != rdb.String && value.Type != rdb.StreamType && value.Type != rdb.Module && len(value.Items) == 0:
 		return errBadData
 	}

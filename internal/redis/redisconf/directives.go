@@ -31,7 +31,8 @@ var unsupported = []struct {
 }{
 	{"replicaof slaveof", []string{"", "no one"},
 		"add a standby with replctl init --redis-server, or follow a Redis with replctl import"},
-	{"masterauth masteruser primaryauth primaryuser tls-replication tls-cluster tls-client-*", off,
+	{"masterauth masteruser primaryauth primaryuser tls-replication tls-cluster tls-client-* " +
+		"tls-expected-peer-name", off,
 		"remove it, because nodes authenticate each other with the certificates of replctl init"},
 	{"min-replicas-to-write min-slaves-to-write", off,
 		"set the number of synchronous standbys with sync.k"},
@@ -53,6 +54,7 @@ var unsupported = []struct {
 	{"rdma-port rdma-bind", off, "connect over TCP or a Unix socket"},
 	{"hide-user-data-from-log", off, "remove it, and protect the log, whose errors may name keys"},
 	{"syslog-enabled", off, "collect standard error, or set logfile"},
+	{"preload-file", []string{""}, "copy that file into dir, under the name of the snapshot or AOF"},
 	{"import-mode", off, "import with replctl import"},
 }
 
@@ -61,10 +63,10 @@ var unsupported = []struct {
 const internals = `
 	appendfsync no-appendfsync-on-rewrite auto-aof-rewrite-* aof-* rdb-* rdbcompression
 	rdbchecksum stop-writes-on-bgsave-error sanitize-dump-payload key-load-delay shutdown-*
-	loading-process-events-interval-bytes
+	loading-process-events-interval-bytes backupdirname backup-sealed-ttl
 
 	hash-max-* list-max-* list-compress-depth set-max-* zset-max-* hll-sparse-max-bytes
-	stream-node-max-* stream-idmp-* array-* vset-* hash-seed locale-collate
+	stream-node-max-* stream-idmp-* array-* vset-* hash-seed locale-collate hash-*-template-*
 
 	maxmemory-samples maxmemory-eviction-tenacity maxmemory-clients lfu-* lazyfree-* activedefrag
 	active-defrag-* active-expire-effort activerehashing jemalloc-bg-thread disable-thp

@@ -72,6 +72,7 @@ func TestRefusalsNameAnAlternativeAndNoSecret(t *testing.T) {
 		`--bind ""`:                              "port 0",
 		"--dbfilename ../x":                      "with dir",
 		"--maxmemory 1g --maxmemory-policy lifo": "allkeys-lru",
+		"--preload-file rdb:/secret":             "into dir",
 		"--include absent":                       "no such file",
 	} {
 		_, err := translate(args, "/w")
@@ -79,6 +80,18 @@ func TestRefusalsNameAnAlternativeAndNoSecret(t *testing.T) {
 		if !strings.Contains(text, want) || strings.Contains(text, "secret") {
 			t.Errorf("%s: %v, want %q", args, err, want)
 		}
+	}
+}
+
+func TestTuningOfRedis810IsIgnored(t *testing.T) {
+	ignored := []string{
+		"backup-sealed-ttl", "backupdirname", "hash-max-template-entries", "hash-min-template-entries",
+		"hash-rdb-load-min-template-entries", "hash-rdb-load-template-disassembly-threshold",
+	}
+	args := "--" + strings.Join(ignored, " 4 --") + ` 4 --preload-file "" --tls-expected-peer-name ""`
+	c, err := translate(args, "/w")
+	if err != nil || fmt.Sprint(c.Ignored) != fmt.Sprint(ignored) {
+		t.Errorf("%+v, %v", c, err)
 	}
 }
 
