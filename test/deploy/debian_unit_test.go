@@ -45,6 +45,8 @@ func testDebianUnit(t *testing.T) {
 	do(`[ $(redis-cli INCR 7) = 8 ]; cd /var/lib/redis; replctl status | grep "active a"`)
 	t.Log(run(t, "podman", "exec", "host", "grep", "-E", "importing|Ready",
 		"/var/log/redis/redis-server.log"))
+	do(`echo 'timeout 7000' >>/etc/redis/redis.conf; systemctl reload redis-server
+		timeout 60 sh -c 'until redis-cli CONFIG GET timeout | grep 7000; do sleep 0.1; done'`)
 
 	run(t, "podman", "restart", "--time", "120", "host")
 	awaitBoot()

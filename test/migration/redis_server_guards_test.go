@@ -61,6 +61,21 @@ func TestAddedPasswordNeedsRestart(t *testing.T) {
 	s.awaitOutput(p, "settings=requirepass")
 }
 
+func TestUnitReloadsPassword(t *testing.T) {
+	s := newSite(t)
+	s.password = "old"
+	s.write("redis.conf", "requirepass old\n")
+	p, _ := s.start(s.repld, "redis.conf")
+	s.write("redis.conf", "requirepass new\n")
+	unit, err := os.ReadFile("../../deploy/redis-server.conf")
+	cluster.Must(t, err)
+	_, command, _ := strings.Cut(string(unit), "\nExecReload=+")
+	command, _, _ = strings.Cut(strings.ReplaceAll(command, "$$", "$"), "\n")
+	s.shell(fmt.Sprint("export MAINPID=", p.PID(), "; ", command))
+	c := s.connect(s.host, "127.0.0.1", "new")
+	cluster.Until(t, time.Minute, func() error { return c.Ping(t.Context()).Err() })
+}
+
 func TestReloadKeepsPipedDirectives(t *testing.T) {
 	s := newSite(t)
 	pipe := filepath.Join(s.dir, "pipe")
