@@ -223,7 +223,7 @@ func (a *redisCommand) printConfig() error {
 		return err
 	}
 	source, err := r.Files.Pending()
-	if err != nil {
+	if err = cmp.Or(r.Files.CheckHardLinks(), err); err != nil {
 		return fmt.Errorf("the directives are valid, but a start would be refused: %w", err)
 	}
 	if r.Password != "" {

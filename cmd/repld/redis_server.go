@@ -126,6 +126,9 @@ func (a *redisCommand) run() error {
 	if _, err := a.loadSettings(r, given.Locate); err != nil {
 		return err
 	}
+	if err := r.Files.CheckHardLinks(); err != nil {
+		return err
+	}
 	c, err := a.loadSettings(r, given.Claim)
 	if err != nil {
 		return err

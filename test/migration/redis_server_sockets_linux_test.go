@@ -55,3 +55,43 @@ func TestVolumeWithoutSockets(t *testing.T) {
 		s.stop(p)
 	})
 }
+
+// forbidHardLinks uses seccomp on the thread of the test, and the processes that it starts.
+func forbidHardLinks(t *testing.T, errno unix.Errno) {
+	runtime.LockOSThread() // it ends with the test
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
+		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: unix.SYS_LINKAT, Jf: 1},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ERRNO | uint32(errno)},
+		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	_, _, failed := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER,
+		uintptr(unsafe.Pointer(&program)))
+	if failed != 0 {
+		testenv.Missing(t, "seccomp", "%v", failed)
+	}
+}
+
+func TestVolumeWithoutHardLinksIsRefused(t *testing.T) {
+	s := newSite(t)
+	s.shell("mkdir share disk")
+	p, c := s.start("redis-server", "--dir share")
+	runCommands(c, "SET a 1")
+	s.stop(p)
+	for _, errno := range []unix.Errno{unix.EOPNOTSUPP, unix.EPERM} {
+		t.Run(errno.Error(), func(t *testing.T) {
+			s := *s
+			s.t = t
+			forbidHardLinks(t, errno)
+			s.requireRefusal("--dir share --print-config", "no hard links")
+			s.requireRefusal("--dir share", "no hard links")
+			if files := s.shell("ls -A share"); files != "dump.rdb" {
+				t.Errorf("the refusal leaves %q", files)
+			}
+		})
+	}
+	s.shell("cp -a share/. disk") // the advice
+	_, c = s.start(s.repld, "--dir disk")
+	cluster.Must(t, c.Get(t.Context(), "a").Err())
+}
