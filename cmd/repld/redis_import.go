@@ -58,6 +58,9 @@ func (l *redisLoader) Load(source, dir, temp string) (keys int64, err error) {
 		return 0, fmt.Errorf("process %d still runs: stop Redis first or, if that is another "+
 			"program, remove %s", pid, l.redis.PIDFile)
 	}
+	if err := l.process.AnswerLoading(l.config); err != nil {
+		return 0, err
+	}
 	log := l.process.Logger()
 	log.Info("importing the data of Redis", "file", source)
 	defer maxprocs.BeginLong()() // sorting, writing and hashing run beside the reading

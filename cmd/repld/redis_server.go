@@ -181,6 +181,7 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 	}
 	err := a.runProcess(c, func(ctx context.Context, p *daemon.Process) (err error) {
 		go p.ExtendStart(starting)
+		defer p.EndLoading()
 		logTranslation(p.Logger(), r)
 		if a.redis.Imported, err = importOnce(ctx, p, r, c); err != nil {
 			return err

@@ -42,6 +42,8 @@ type daemon struct {
 	admitClients chan struct{}    // if not nil, clients wait until it is closed
 	saveProgress func() time.Time // nil unless the node is in place of Redis
 
+	loadingLimiter *connlimit.LogLimiter // set only by [Process.AnswerLoading], which has no node
+
 	node   nodeServer
 	member groupMember    // same as node; nil if node hosts several groups
 	data   *node.Node     // same as member; nil for a witness

@@ -36,7 +36,8 @@ func (d *daemon) listen() (out []service, err error) {
 		}
 	}
 	if d.data != nil {
-		listeners, err := d.clientListeners()
+		d.process.EndLoading()
+		listeners, err := d.clientListeners(d.data, true)
 		if err != nil {
 			return out, err
 		}

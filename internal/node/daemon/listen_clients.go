@@ -14,8 +14,14 @@ type clientListener struct {
 	serve func(net.Listener) error
 }
 
+// clientServer is a data node, or what answers for it during an import.
+type clientServer interface {
+	ServeClients(l net.Listener, auth bool) error
+	ServeAsActive(l net.Listener, auth bool) error
+}
+
 // clientListeners opens the group's sockets for clients. If one fails, it closes the others.
-func (d *daemon) clientListeners() (out []clientListener, err error) {
+func (d *daemon) clientListeners(to clientServer, withSocket bool) (out []clientListener, err error) {
 	defer func() {
 		if err != nil {
 			for _, l := range out {
@@ -24,23 +30,27 @@ func (d *daemon) clientListeners() (out []clientListener, err error) {
 		}
 	}()
 	c := &d.config.Client
-	l, err := d.listenUnix(unixsocket.Listen, c.Socket, c.SocketMode)
-	if err != nil {
-		return out, err
+	if withSocket {
+		l, err := d.listenUnix(unixsocket.Listen, c.Socket, c.SocketMode)
+		if err != nil {
+			return out, err
+		}
+		const refusal = "-NOPERM this user may not connect to this socket\r\n"
+		if l, err = d.restrictToUsers(l, "client", refusal, c.Users, c.Groups); err != nil {
+			return out, err
+		}
+		// Without a password, the socket file's permissions control access. ACL users may still log
+		// in there, which only reduces their rights.
+		serve := func(l net.Listener) error { return to.ServeClients(l, c.Password != "") }
+		out = append(out, clientListener{l, serve})
 	}
-	if l, err = d.restrictToUsers(l, "client", "-NOPERM this user may not connect to this socket\r\n", c.Users, c.Groups); err != nil {
-		return out, err
-	}
-	// Without a password, the socket file's permissions control access. ACL users may still log in
-	// there, which only reduces their rights.
-	out = append(out, clientListener{l, func(l net.Listener) error { return d.data.ServeClients(l, c.Password != "") }})
 	login := c.RequiresLogin()
 	for _, tcp := range []struct {
 		addr  string
 		serve func(net.Listener) error
 	}{
-		{c.TCP, func(l net.Listener) error { return d.data.ServeClients(l, login) }},
-		{c.ForwardListen, func(l net.Listener) error { return d.data.ServeAsActive(l, login) }},
+		{c.TCP, func(l net.Listener) error { return to.ServeClients(l, login) }},
+		{c.ForwardListen, func(l net.Listener) error { return to.ServeAsActive(l, login) }},
 	} {
 		if tcp.addr == "" {
 			continue
@@ -65,7 +75,7 @@ func (d *daemon) clientListeners() (out []clientListener, err error) {
 func (d *daemon) secureTCPClients(l net.Listener, login bool) (_ net.Listener, err error) {
 	c := &d.config.Client
 	if !login && c.ProtectedMode == config.ProtectedOn {
-		l = &loopbackListener{Listener: l, log: d.node.LogLimiter()}
+		l = &loopbackListener{Listener: l, log: d.logLimiter()}
 	}
 	if !login && c.TLSCA == "" { // nothing else identifies a client, so client.users applies
 		const refusal = "-NOPERM this user may not connect to this port\r\n"

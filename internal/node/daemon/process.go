@@ -49,6 +49,7 @@ type Process struct {
 	memory     *membudget.Budget
 	handshakes *certs.Handshakes
 	editingACL sync.Mutex // groups may share an ACL file
+	endLoading func()     // set before Run, if at all; see [Process.AnswerLoading]
 	// availableMemory returns what the budget would be at a start with the same settings.
 	availableMemory func() int64
 	// reloadRequest is closed and replaced by [Process.Reload].

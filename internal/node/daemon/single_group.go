@@ -161,7 +161,10 @@ func (h *groupHost) serve(g *hostedGroup) (err error) {
 }
 
 func (d *daemon) logLimiter() *connlimit.LogLimiter {
-	if d.node == nil {
+	switch {
+	case d.loadingLimiter != nil:
+		return d.loadingLimiter
+	case d.node == nil:
 		return d.host.current.Load().limiter
 	}
 	return d.node.LogLimiter()

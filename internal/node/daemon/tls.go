@@ -91,7 +91,7 @@ func (d *daemon) withTLS(l net.Listener, certificates *certfiles.Loader) net.Lis
 		Certificates: certificates,
 		Logger:       d.logger,
 		Handshakes:   d.process.handshakes,
-		LogLimiter:   d.node.LogLimiter(),
+		LogLimiter:   d.logLimiter(),
 	})
 }
 

@@ -1,5 +1,7 @@
 package server
 
+import "repld/internal/redis/backend"
+
 // rejection is why a command is neither executed nor queued. The zero value accepts it.
 type rejection struct {
 	code rejectCode
@@ -40,6 +42,9 @@ func (s *Session) rejectReason(e *batchEntry) rejection {
 	}
 	if text := s.identity.refuses(e.cmd, e.args); text != "" {
 		return rejection{rejectDenied, text}
+	}
+	if s.srv.loading && !runsWhileLoading(e.cmd) {
+		return rejection{rejectError, backend.LoadingError().Error()}
 	}
 	if s.srv.opts.Cluster == nil && s.router.route.gate == nil {
 		return rejection{}

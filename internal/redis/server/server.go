@@ -43,6 +43,7 @@ type Server struct {
 	leasable map[*commands.Command]bool // see initStandbyLease; nil without a lease
 	config   *params.Table
 	started  time.Time
+	loading  bool // see [NewLoading]
 	// sharedIDBase is added to the IDs of the clients of ServeAsActive. Their connections may be on
 	// different nodes, so an ID from another node must not name a client of this one. It is random,
 	// and leaves the IDs exact as floating-point numbers.
