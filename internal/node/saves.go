@@ -12,7 +12,6 @@ import (
 	"repld/internal/redis/backend"
 	"repld/internal/redis/redisdir"
 	"repld/internal/redis/saves"
-	"repld/wal"
 )
 
 // RedisOptions describe the Redis whose place a node takes.
@@ -39,8 +38,10 @@ func (n *Node) openSaves() error {
 	certain := g.State.Applied().LSN == end
 	above := limit > 0 && max(size.Used(), g.State.Size()) > limit
 	changed := stored != limit && (certain || above)
+	restore := n.origin.Lineage()
 	files, err := r.Dir.Open(redisdir.Node{
 		End:              end,
+		RestoreEpoch:     restore.Epoch,
 		NoKeys:           certain && n.hasNoKeys(),
 		SizeLimitChanged: stored != limit,
 		SizeLimitLowered: changed && limit > 0 && (stored == 0 || limit < stored),
@@ -50,13 +51,14 @@ func (n *Node) openSaves() error {
 	if err != nil {
 		return err
 	}
-	n.startsSaved = !r.Dir.Replicated && (r.Imported || files.Saved().LSN == end)
+	imported := r.Imported && !restore.Restored // a restore opens the node again
+	n.startsSaved = !r.Dir.Replicated && (imported || files.Saved().LSN == end)
 	n.saver = saves.New(saves.Options{
 		Files:      files,
 		Schedule:   r.Schedule,
 		AppendOnly: r.Dir.AppendOnly,
 		Export:     n.exportForSave,
-		Applied:    func() wal.LSN { return g.State.Applied().LSN },
+		Applied:    g.State.Applied,
 		Alarm:      alarmSetter(g, alarmSave),
 		Logger:     n.logger,
 	})

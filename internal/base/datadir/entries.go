@@ -80,6 +80,8 @@ var Entries = []Entry{
 		"The imported or saved files of Redis; while they exist, `repld redis-server` requires it"},
 	{OfNode, RedisInodes, Checksummed, Ignored, MovedAside,
 		"The inodes of those files, which reveal one that was put back"},
+	{OfNode, RedisRestore, Checksummed, Ignored, MovedAside,
+		"The last restore that those files are known to precede or follow"},
 	{OfNode, RedisSerialPrefix + "*", Marker, Ignored, MovedAside,
 		"Its changing name reveals a copy that was unpacked over the directory"},
 	{OfNode, Events, Directory, Ignored, MovedAside,

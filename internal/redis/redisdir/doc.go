@@ -6,6 +6,7 @@
 //	DIR/repld/                     the node's data directory; repld-NAME for a further instance
 //	DIR/repld/redis-files          the record: size and hash of each file that is the node's own
 //	DIR/repld/redis-inodes         their inodes, which reveal an equal file that was put back
+//	DIR/repld/redis-restore        the last restore, which has made the record's LSN meaningless
 //	DIR/repld/redis-serial.N       an empty file that each start, save and stop renames
 //	DIR/repld.instance             the names of the files of the instance that owns the data
 //	DIR/repld.importing/           the lock, temporary files and data directory of an import

@@ -21,6 +21,8 @@ import (
 type Node struct {
 	End    wal.LSN // of its log
 	NoKeys bool    // it is known to have none
+	// RestoreEpoch is the first epoch after the last replctl restore, or 0.
+	RestoreEpoch wal.Epoch
 	// The configured size limit differs from that of the data, or is stricter.
 	SizeLimitChanged, SizeLimitLowered bool
 
@@ -67,6 +69,10 @@ func (d Dir) Open(n Node) (*Files, error) {
 		return nil, err
 	}
 	d.assumed = owner.assumed || (unowned && !s.recorded)
+	restored := d.wasRestored(n)
+	if restored {
+		s.record.lsn = min(s.record.lsn, savedEarlier)
+	}
 	s.behind = (n.End == 0 || n.End < s.record.lsn) && !d.Replicated
 	s.ahead = n.End != s.record.lsn
 	switch source, err := d.judge(s); {
@@ -84,7 +90,11 @@ func (d Dir) Open(n Node) (*Files, error) {
 	f.recovered = n.End > 0
 	d.removeTemps()
 	// A full disk must not keep the node down.
-	if err := errors.Join(d.writeInstance(), f.accept(s)); err != nil {
+	err = errors.Join(d.writeInstance(), f.accept(s))
+	if err == nil && restored {
+		err = d.noteRestore(f.last, n.RestoreEpoch)
+	}
+	if err != nil {
 		n.Logger.Warn("failed to update the record of the files of Redis", "error", err)
 	}
 	return f, nil

@@ -204,6 +204,25 @@ func TestDataThatLacksItsSaveIsRefused(t *testing.T) {
 	f.followAdvice(0, "missing or empty", "dump")
 }
 
+func TestRestoreEndsPositionOfLastSave(t *testing.T) {
+	for _, end := range []wal.LSN{4, 5} {
+		f := newFixture(t)
+		f.must(f.serve(5).Save(export("saved", 5)))
+		n := Node{End: end, RestoreEpoch: 3, Logger: slog.New(slog.DiscardHandler)}
+		for range 2 {
+			files, err := f.Open(n)
+			if f.must(err); files.Saved().LSN == end {
+				t.Error("the restored data counts as saved")
+			}
+			f.must(files.check(nil))
+		}
+		f.must(f.serve(end).Save(export("restored", end)))
+		n.End--
+		_, err := f.Open(n)
+		f.requireError(err, "copy of a running node")
+	}
+}
+
 func TestDoubtfulRequestIsRefused(t *testing.T) {
 	f := newFixture(t, "dump")
 	files := f.serve(5)

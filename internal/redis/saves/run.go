@@ -93,7 +93,7 @@ func (s *Saver) Finish() (err error) {
 		s.save(context.Background())
 		err = s.snapshot.err
 	}
-	if s.o.Applied() == s.o.Files.Saved().LSN {
+	if s.Status().Changes == 0 && s.o.Applied().LSN == s.o.Files.Saved().LSN {
 		return err // putting these files back would change nothing
 	}
 	if err := s.o.Files.Stamp(); err != nil {
@@ -106,7 +106,7 @@ func (s *Saver) Finish() (err error) {
 type attempt struct {
 	request       *request // that it answers, or nil
 	snapshot, aof bool     // the files that it writes
-	lsn           wal.LSN
+	at            wal.Position
 	err           error
 }
 
@@ -116,7 +116,7 @@ func (s *Saver) save(ctx context.Context) {
 	_ = s.o.Files.Check(s.recentExports()) // Save reports a conflict
 	began := time.Now()
 	a := s.begin(began)
-	a.lsn, a.err = s.writeFiles(ctx, a)
+	a.at, a.err = s.writeFiles(ctx, a)
 	took := time.Since(began)
 	s.notBefore = time.Now().Add(pauseFactor * took)
 	switch {
@@ -125,7 +125,7 @@ func (s *Saver) save(ctx context.Context) {
 		if a.snapshot {
 			s.snapshot = s.aof
 			s.outdated = false
-			s.o.Logger.Info("DB saved on disk", "lsn", a.lsn, "took", took) // the words of Redis
+			s.o.Logger.Info("DB saved on disk", "lsn", a.at.LSN, "took", took) // the words of Redis
 		}
 	case ctx.Err() == nil:
 		s.aof.err = fmt.Errorf("the last save has failed, so the files of Redis have old data: %w", a.err)
@@ -152,9 +152,9 @@ func (s *Saver) begin(now time.Time) attempt {
 	return a
 }
 
-func (s *Saver) writeFiles(ctx context.Context, a attempt) (lsn wal.LSN, err error) {
+func (s *Saver) writeFiles(ctx context.Context, a attempt) (at wal.Position, err error) {
 	if err := s.o.Files.SetAppendOnly(a.aof); err != nil {
-		return 0, err
+		return at, err
 	}
 	save := s.o.Files.SaveAOF
 	if a.snapshot {
@@ -165,10 +165,10 @@ func (s *Saver) writeFiles(ctx context.Context, a attempt) (lsn wal.LSN, err err
 		s.mu.scanning = true
 		s.mu.Unlock()
 		defer s.recordProgress()
-		lsn = s.o.Applied()
-		return lsn, s.o.Export(ctx, progressWriter{s, w})
+		at = s.o.Applied()
+		return at.LSN, s.o.Export(ctx, progressWriter{s, w})
 	})
-	return lsn, err
+	return at, err
 }
 
 type progressWriter struct {
@@ -195,7 +195,7 @@ func (s *Saver) recordResult(a attempt) {
 	s.mu.running = false
 	s.mu.status.AOFFailed = a.aof && a.err != nil
 	if a.aof && a.err == nil {
-		s.mu.aofSaved = a.lsn
+		s.mu.aofSaved = a.at
 		if s.mu.copyWaits && s.mu.next == nil {
 			s.mu.copyWaits = false
 			s.mu.copyUntil = time.Now().Add(copyPause)
@@ -217,7 +217,7 @@ func (s *Saver) recordSnapshotLocked(a attempt) {
 	status.Failed = a.err != nil
 	if a.err == nil {
 		status.Saves++
-		s.mu.saved = a.lsn
+		s.mu.saved = a.at
 		// A job that has asked during a scheduled save must wait for its own.
 		if a.request.wantsSnapshot() || !s.mu.next.wantsSnapshot() {
 			status.LastSave = s.snapshot.savedAt

@@ -33,7 +33,7 @@ type Options struct {
 	AppendOnly bool // a save also writes the AOF
 	// Export writes an RDB file with all acknowledged writes, or fails.
 	Export  func(context.Context, io.Writer) error
-	Applied func() wal.LSN
+	Applied func() wal.Position
 	Alarm   func(text string) // "" clears it
 	Logger  *slog.Logger
 }
@@ -69,13 +69,13 @@ type Saver struct {
 	mu struct {
 		sync.Mutex
 		status   Status
-		saved    wal.LSN // changes are counted from here
+		saved    wal.Position // changes are counted from here
 		schedule Schedule
 		next     *request // nil if none waits
 		exports  []redisdir.Export
 		atStop   StopMode
 
-		aofSaved  wal.LSN
+		aofSaved  wal.Position
 		running   bool // a save of either kind
 		scanning  bool // its export has written nothing yet
 		wroteAt   time.Time
@@ -122,8 +122,8 @@ func New(o Options) *Saver {
 		saved.Time = s.snapshot.savedAt
 	}
 	s.mu.status = Status{LastSave: saved.Time, AppendOnly: o.AppendOnly}
-	s.mu.saved = saved.LSN
-	s.mu.aofSaved = saved.LSN
+	s.mu.saved = wal.Position{LSN: saved.LSN} // that record may have been discarded since
+	s.mu.aofSaved = s.mu.saved
 	s.mu.schedule = o.Schedule
 	s.outdated = saved.Outdated
 	return s
@@ -149,8 +149,9 @@ func (s *Saver) Status() Status {
 	defer s.mu.Unlock()
 	status := s.mu.status
 	applied := s.o.Applied()
-	// A rewind changes the data too.
-	status.Changes = uint64(max(applied, s.mu.saved) - min(applied, s.mu.saved))
+	if saved := s.mu.saved; saved != applied { // a rewind changes the data too, even at the same LSN
+		status.Changes = uint64(max(1, max(applied.LSN, saved.LSN)-min(applied.LSN, saved.LSN)))
+	}
 	status.InProgress = s.mu.next.wantsSnapshot() || !status.Began.IsZero()
 	status.Rewriting = status.AppendOnly && (s.mu.next != nil || s.mu.running || s.mu.copyWaits)
 	return status

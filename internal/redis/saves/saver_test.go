@@ -19,7 +19,7 @@ type node struct {
 	copiedAt time.Time // see Files.LastWrite
 	*Saver
 	stop                     func() error
-	aof                      atomic.Uint64
+	aof, epoch               atomic.Uint64
 	applied, saved, attempts atomic.Uint64
 	full, alarmed            atomic.Bool
 }
@@ -54,8 +54,10 @@ func withNode(t *testing.T, s Schedule, takes time.Duration, test func(*testing.
 		n := new(node)
 		n.Saver = New(Options{
 			Files: files{n}, Schedule: s, Logger: slog.New(slog.DiscardHandler),
-			Applied: func() wal.LSN { return wal.LSN(n.applied.Load()) },
-			Alarm:   func(text string) { n.alarmed.Store(text != "") },
+			Applied: func() wal.Position {
+				return wal.Position{Epoch: wal.Epoch(n.epoch.Load()), LSN: wal.LSN(n.applied.Load())}
+			},
+			Alarm: func(text string) { n.alarmed.Store(text != "") },
 			Export: func(_ context.Context, w io.Writer) error {
 				time.Sleep(takes / 2)
 				_, err := w.Write([]byte("keys"))
@@ -169,6 +171,19 @@ func TestStopSavesLikeRedis(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRewindToSameLSNIsAChange(t *testing.T) {
+	withNode(t, DefaultSchedule(), 0, func(t *testing.T, n *node) {
+		n.applied.Store(7)
+		err := n.Save(t.Context())
+		n.epoch.Add(1)
+		time.Sleep(61 * time.Minute)
+		n.epoch.Add(1)
+		if err = errors.Join(err, n.stop()); err != nil || n.Status().Saves != 3 {
+			t.Errorf("%+v, %v", n.Status(), err)
+		}
+	})
 }
 
 // R35

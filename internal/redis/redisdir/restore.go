@@ -1,0 +1,33 @@
+package redisdir
+
+import (
+	"path/filepath"
+
+	"repld/internal/base/datadir"
+	"repld/internal/base/envelope"
+	"repld/wal"
+)
+
+// A restore leaves the record in place, although its LSN is then of a history that has ended. The
+// number of the envelope [datadir.RedisRestore] is the epoch of the last restore that the record
+// allows for.
+var restoreMagic = envelope.Magic{'R', 'R', 'R', '1'}
+
+func (d Dir) restorePath() string { return filepath.Join(d.Data(), datadir.RedisRestore) }
+
+// wasRestored reports whether a restore has replaced the data since the last call of noteRestore.
+func (d Dir) wasRestored(n Node) bool {
+	noted, _ := readDocument(d.restorePath(), restoreMagic, new(struct{})) // an error is no restore
+	return n.RestoreEpoch != 0 && n.RestoreEpoch != wal.Epoch(noted)
+}
+
+// noteRestore stores the record of s, whose LSN must no longer be a position, and then the epoch.
+func (d Dir) noteRestore(s survey, epoch wal.Epoch) error {
+	if s.anyFile {
+		s.record.Files = s.files
+		if err := d.commit(s.record); err != nil {
+			return err
+		}
+	}
+	return writeDocument(d.restorePath(), restoreMagic, uint64(epoch), struct{}{})
+}
