@@ -59,7 +59,7 @@ The exit code is 0, or 3 if problems were found.`,
 				}
 				return a.showDiagnosis(diagnoseCluster(ctx, c))
 			})
-			if admin.NotRunning(err) && a.config != "" {
+			if admin.NotRunning(err) && a.config != "" && !a.isOfRedisServer() {
 				return a.showDiagnosis(a.diagnoseOffline(cmd.Context()))
 			}
 			return err

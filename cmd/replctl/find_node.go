@@ -31,17 +31,25 @@ func (a *app) findNode() {
 	switch {
 	case !a.hasNode():
 		a.findLocalSocket()
-		// The installed node keeps running if its file is deleted.
-		unit := filepath.Join(a.root, "run/repld/admin.sock")
-		if !a.hasNode() && len(ownLiveSockets(instanceSockets)) == 0 && isLiveSocket(unit) {
-			a.socket = unit
+		if !a.hasNode() && len(ownLiveSockets(instanceSockets)) == 0 {
+			a.findInstalledSocket()
 		}
 	case a.socket == "" && isOwn(filepath.Dir(redisServerSocket)):
 		// The settings of repld redis-server do not say where its directory is.
 		if c, _ := a.loadConfig(); c != nil && c.Data == "" {
 			a.socket = cmp.Or(c.Admin.Socket, redisServerSocket)
-			a.config = ""
 		}
+	}
+}
+
+// findInstalledSocket selects the node of a package or an image, if only one runs. That of repld's
+// package keeps running if its file is deleted.
+func (a *app) findInstalledSocket() {
+	isStopped := func(path string) bool { return !isLiveSocket(path) }
+	if unit := filepath.Join(a.root, "run/repld/admin.sock"); isLiveSocket(unit) {
+		a.socket = unit
+	} else if live := slices.DeleteFunc(a.socketsOfInstalledRedis(), isStopped); len(live) == 1 {
+		a.socket = live[0]
 	}
 }
 

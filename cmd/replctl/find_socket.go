@@ -73,19 +73,23 @@ func (a *app) runningSocket(c *config.Config) string {
 	if c.Data != "" || c.Node == "" {
 		return ""
 	}
-	sockets := ownLiveSockets(instanceSockets)
-	for _, dir := range []string{"var/lib/redis", "data"} { // of Redis' package and image
-		// Any user could put a socket into a shared directory.
-		if info, err := os.Stat(filepath.Join(a.root, dir)); err == nil && info.Mode()&0o002 == 0 {
-			sockets = append(sockets, filepath.Join(a.root, dir, redisServerSocket))
-		}
-	}
-	for _, path := range sockets {
+	for _, path := range append(ownLiveSockets(instanceSockets), a.socketsOfInstalledRedis()...) {
 		if isSocketOf(c, path) {
 			return path
 		}
 	}
 	return ""
+}
+
+// socketsOfInstalledRedis returns where a node in place of Redis' package or image would listen.
+func (a *app) socketsOfInstalledRedis() (sockets []string) {
+	for _, dir := range []string{"var/lib/redis", "data"} {
+		// Any user could put a socket into a shared directory.
+		if info, err := os.Stat(filepath.Join(a.root, dir)); err == nil && info.Mode()&0o002 == 0 {
+			sockets = append(sockets, filepath.Join(a.root, dir, redisServerSocket))
+		}
+	}
+	return sockets
 }
 
 // unitSocket returns the socket in the runtime directory of the systemd unit that reads --config,

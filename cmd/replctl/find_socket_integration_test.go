@@ -30,7 +30,7 @@ func newFakeMachine(t *testing.T, socket string) fakeMachine {
 		t.Fatal(made, err)
 	}
 	server := &http.Server{Handler: admin.WithLocations(http.NotFoundHandler(), func() []admin.Locations {
-		return []admin.Locations{{Cluster: "shop", Node: "a"}}
+		return []admin.Locations{{Cluster: "shop", Node: "a", Data: "d"}}
 	})}
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close() })
@@ -45,7 +45,7 @@ func (m fakeMachine) ask(t *testing.T, file, text string) (warnings string, err 
 	if err := errors.Join(os.MkdirAll(filepath.Dir(a.config), 0o700), os.WriteFile(a.config, []byte(text), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	_, err = a.locations(t.Context())
+	_, err = a.groupLocations(t.Context())
 	return out.String(), err
 }
 
@@ -53,7 +53,7 @@ func TestFaultyFileStillLeadsToItsNode(t *testing.T) {
 	const names = "cluster: shop\nnode: a\n"
 	for _, x := range []struct{ socket, file, text string }{
 		{"s", "f", names + "data: d\nadmin: {socket: s}\nlimts: {}"},
-		{"s", "f", "admin: {socket: s}"},
+		{"s", "f", "admin: {socket: s}\ndata: d"},
 		{"s", "f", "log: {level\nadmin:\n  socket: s\n\tmode: 1\n"},
 		{"s", "f", "admin: {socket: s}\n  limits: {}\n"},
 		{"s", "f", "# \xe4\nadmin: {socket: s}"},
@@ -90,6 +90,14 @@ func TestFileOfInitForRedisServerLeadsToItsNode(t *testing.T) {
 	m := newFakeMachine(t, "var/lib/redis/repld/admin.sock")
 	if said, err := m.ask(t, "etc/repld/repld.yml", string(text)); err != nil || said != "" {
 		t.Errorf("%v; it printed %q", err, said)
+	}
+}
+
+func TestNodeInDirectoryOfRedisIsFoundFromAnywhere(t *testing.T) {
+	a := newApp(ioStreams{})
+	a.root = string(newFakeMachine(t, "var/lib/redis/repld/admin.sock"))
+	if a.findNode(); !a.hasNode() {
+		t.Error("no node is found")
 	}
 }
 

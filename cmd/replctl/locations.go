@@ -27,8 +27,9 @@ func (a *app) hasNode() bool { return a.config != "" || a.socket != "" }
 // locations returns the paths of each group from a valid --config, or else from the running node.
 func (a *app) locations(ctx context.Context) ([]admin.Locations, error) {
 	if a.config != "" {
-		c, err := a.loadConfig()
-		if err == nil {
+		c, err := a.nodeConfig(ctx, "")
+		// Without Data, the node may be too old to tell its settings. An archive needs no node.
+		if err == nil && (c.Data != "" || !a.nodeRuns()) {
 			return c.Locations(), nil
 		}
 		if a.socket != "" && !isLiveSocket(a.socket) {
@@ -50,6 +51,11 @@ func (a *app) locations(ctx context.Context) ([]admin.Locations, error) {
 	return all, nil
 }
 
+func (a *app) nodeRuns() bool {
+	socket, err := a.adminSocket()
+	return err == nil && isLiveSocket(socket)
+}
+
 // installedConfigOf returns [defaultConfig] if that describes the node with these locations, and
 // otherwise "".
 func installedConfigOf(running []admin.Locations) string {
@@ -60,14 +66,13 @@ func installedConfigOf(running []admin.Locations) string {
 	return defaultConfig
 }
 
-// findConfig reports whether the node's configuration is known. It also looks for that of a node
-// that is named only by its socket, as in the container image.
-func (a *app) findConfig(ctx context.Context) bool {
+// findConfig looks for the configuration of a node that is named only by its socket, as in the
+// container image.
+func (a *app) findConfig(ctx context.Context) {
 	if a.config == "" && a.socket != "" {
 		running, _ := a.locations(ctx) // no configuration matches a node that does not answer
 		a.config = installedConfigOf(running)
 	}
-	return a.config != ""
 }
 
 // groupLocations returns the paths of the selected group.
@@ -76,7 +81,15 @@ func (a *app) groupLocations(ctx context.Context) (admin.Locations, error) {
 	if err != nil {
 		return admin.Locations{}, err
 	}
+	if len(all) > 0 && all[0].Data == "" {
+		return admin.Locations{}, a.unknownDataError()
+	}
 	return selectGroup(all, a.group)
+}
+
+func (a *app) unknownDataError() error {
+	return usageError("%s does not name the data directory, and no node has told it.\n%s",
+		a.config, withoutRedisSettings)
 }
 
 // selectGroup returns the entry of a group. "" selects the only group or the default group.

@@ -27,9 +27,12 @@ func (a *app) restoreOwnName(
 		return usageError("--before needs running nodes, or --as; find the record with replctl log grep, " +
 			"and use --to-time or --to-lsn")
 	}
-	if !a.findConfig(ctx) {
-		return usageError("the command needs the node's configuration: install the folder that " +
-			"replctl init wrote, or use --config FILE")
+	a.findConfig(ctx)
+	if o.Process, err = a.nodeConfig(ctx, target.Dir); err != nil {
+		return err
+	}
+	if o.Process.Data == "" {
+		return a.unknownDataError()
 	}
 	o.Force = target.Force
 	o.NoDigest = target.NoDigest
@@ -45,11 +48,10 @@ func (a *app) restoreOwnName(
 			return err
 		}
 	}
-	if o.Process, err = a.loadConfig(); err != nil {
-		return err
-	}
-	if o.Former, err = setup.ReadFormerNodes(filepath.Dir(a.config)); err != nil {
-		return err
+	if dir := o.Process.FileDir; dir != "" {
+		if o.Former, err = setup.ReadFormerNodes(dir); err != nil {
+			return err
+		}
 	}
 	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()

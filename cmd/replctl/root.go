@@ -105,7 +105,7 @@ func newRoot(a *app) *cobra.Command {
 It connects to the admin socket of any node, which the help calls the local node.
 The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's configuration
 (--config, REPLD_CONFIG, or ` + defaultConfig + `). Without these, it finds a repld dev or
-repld redis-server that runs in the current directory.
+repld redis-server that runs in the current directory, or the latter in /var/lib/redis or /data.
 
 ` + exitHelp,
 		Version: buildVersion(),
@@ -209,12 +209,6 @@ func (a *app) groupConfig() (*config.Config, error) {
 		return nil, usageError("%v (use --group NAME)", err)
 	}
 	return c, nil
-}
-
-// loadConfig loads --config without the passwords, which a user of the admin socket may not be
-// allowed to read.
-func (a *app) loadConfig() (*config.Config, error) {
-	return config.Load(config.LoadOptions{File: a.config, WithoutSecrets: true})
 }
 
 // withTimeout applies --timeout.

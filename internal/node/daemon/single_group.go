@@ -36,7 +36,7 @@ type groupHost struct {
 type hostedGroup struct {
 	admin, web http.Handler
 	limiter    *connlimit.LogLimiter
-	locations  func() []admin.Locations
+	daemon     *daemon // has the configuration
 }
 
 // runConfigured runs what the configuration of d describes until ctx ends or that fails.
@@ -129,13 +129,13 @@ func (h *groupHost) serveClosed(why error) error {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 	})
-	return h.serve(&hostedGroup{refuse, health, h.limiter, h.root.locations})
+	return h.serve(&hostedGroup{refuse, health, h.limiter, h.root})
 }
 
 // serveOpen passes requests to the node of d.
 func (h *groupHost) serveOpen(d *daemon) error {
 	n := d.node
-	return h.serve(&hostedGroup{n.AdminHandler(), n.MonitoringHandler(), n.LogLimiter(), d.locations})
+	return h.serve(&hostedGroup{n.AdminHandler(), n.MonitoringHandler(), n.LogLimiter(), d})
 }
 
 // serve passes requests to g. Its first call opens the sockets.
@@ -146,8 +146,13 @@ func (h *groupHost) serve(g *hostedGroup) (err error) {
 	api := http.NewServeMux()
 	api.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		g := h.current.Load()
-		admin.WithLocations(g.admin, g.locations).ServeHTTP(w, r)
+		admin.WithLocations(g.admin, g.daemon.locations).ServeHTTP(w, r)
 	})
+	if h.root.process.o.Redis != nil {
+		api.Handle(admin.PathSettings, admin.SettingsHandler(func() (admin.Settings, error) {
+			return h.current.Load().daemon.effectiveConfig.Load().Settings()
+		}))
+	}
 	restores := func() *sealing.Service { return h.restores }
 	handleInstall(api, h.root.config.Group, restores, h.root.logger)
 	web := func(w http.ResponseWriter, r *http.Request) { h.current.Load().web.ServeHTTP(w, r) }

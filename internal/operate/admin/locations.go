@@ -37,3 +37,36 @@ func (c *Client) Locations(ctx context.Context) (all []Locations, err error) {
 	err = c.getJSON(ctx, PathLocations, &all)
 	return all, err
 }
+
+// PathSettings tells local tools the settings of a node in place of Redis, which no file has: GET →
+// Settings. Only the admin socket of such a node serves it.
+const PathSettings = "/v1/settings"
+
+// Settings are those of a running node. They contain no secrets.
+type Settings struct {
+	Cluster string `json:"cluster"`
+	Node    string `json:"node"`
+	YAML    string `json:"yaml"`               // as in repld.yml, without the defaults
+	FileDir string `json:"file_dir,omitempty"` // of the file that has some of them
+}
+
+// SettingsHandler serves PathSettings from get.
+func SettingsHandler(get func() (Settings, error)) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !requireMethod(w, r, http.MethodGet) {
+			return
+		}
+		s, err := get()
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		writeJSON(w, http.StatusOK, s)
+	})
+}
+
+// Settings returns the settings of a node in place of Redis.
+func (c *Client) Settings(ctx context.Context) (s Settings, err error) {
+	err = c.getJSON(ctx, PathSettings, &s)
+	return s, err
+}

@@ -25,6 +25,10 @@ type LoadOptions struct {
 	File  string         // YAML file; empty: none
 	Flags *pflag.FlagSet // a set that Flags filled; nil: no flags
 
+	// Base has settings in the form of the file, which all other sources override. Its paths are
+	// absolute.
+	Base []byte
+
 	// Env, unless it is nil, takes the place of the environment as a source of settings.
 	Env map[string]string
 
@@ -83,6 +87,9 @@ func Load(o LoadOptions) (*Config, error) {
 		if c.FileDir, err = filepath.Abs(filepath.Dir(o.File)); err != nil {
 			return nil, err
 		}
+	}
+	if o.Base != nil {
+		in = parseFile("the settings of the running node", o.Base, all, p).below(in)
 	}
 	merged, err := mergeSources(all, in, o.Env, o.Flags)
 	if err != nil {

@@ -1,6 +1,11 @@
 package config
 
-import "repld/internal/operate/admin"
+import (
+	"slices"
+	"strings"
+
+	"repld/internal/operate/admin"
+)
 
 // Locations returns the names and paths of each group.
 func (c *Config) Locations() (all []admin.Locations) {
@@ -16,4 +21,15 @@ func (c *Config) Locations() (all []admin.Locations) {
 		})
 	}
 	return all
+}
+
+// Settings returns what [LoadOptions.Base] needs to arrive at c. It leaves out the commands of
+// hooks and drills, whose arguments may be secret.
+func (c *Config) Settings() (admin.Settings, error) {
+	text, err := c.yamlOf(slices.DeleteFunc(fields(c), func(f field) bool {
+		section, _, _ := strings.Cut(f.Key, ".")
+		return c.sources[f.Key].kind == "default" || section == "hooks" || section == "drill"
+	}))
+	s := admin.Settings{Cluster: c.Cluster, Node: c.Node, YAML: string(text), FileDir: c.FileDir}
+	return s, err
 }

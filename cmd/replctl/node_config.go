@@ -1,0 +1,94 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path/filepath"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
+	"repld/internal/redis/redisconf"
+)
+
+// loadConfig loads --config without the passwords, which a user of the admin socket may not be
+// allowed to read. A file without data is one of repld redis-server, and gets its default names.
+func (a *app) loadConfig() (*config.Config, error) { return a.loadConfigFor("") }
+
+// loadConfigFor is like loadConfig, but gives a file without data that directory, unless it is "".
+func (a *app) loadConfigFor(data string) (*config.Config, error) {
+	o := config.LoadOptions{File: a.config, WithoutSecrets: true}
+	c, err := config.Load(o)
+	if c == nil || c.Data != "" || a.config == "" {
+		return c, err
+	}
+	o.Translated = []config.Translated{
+		{Key: "cluster", Text: redisconf.ClusterName}, {Key: "node", Text: redisconf.NodeName},
+	}
+	if data != "" {
+		o.Translated = append(o.Translated, config.Translated{Key: "data", Text: data})
+	}
+	return config.Load(o)
+}
+
+// isOfRedisServer reports whether --config leaves the data directory to the directive dir.
+func (a *app) isOfRedisServer() bool {
+	c, _ := a.loadConfig()
+	return a.config != "" && c != nil && c.Data == ""
+}
+
+// nodeConfig returns all settings of the local node. In place of Redis, those that --config lacks
+// come from the running node. If none answers, its data is in dir, or else in the working
+// directory. Without either, the result has no Data.
+func (a *app) nodeConfig(ctx context.Context, dir string) (*config.Config, error) {
+	if a.config != "" && !a.isOfRedisServer() {
+		return a.loadConfig()
+	}
+	running, unanswered := a.runningSettings(ctx)
+	switch {
+	case unanswered == nil:
+		return a.loadConfigOver(running)
+	case a.config == "":
+		return nil, usageError("the command needs the node's configuration: install the folder "+
+			"that replctl init wrote, or use --config FILE.\n%s", withoutRedisSettings)
+	case dir == "" && a.socket == redisServerSocket:
+		dir = filepath.Dir(redisServerSocket)
+	}
+	c, err := a.loadConfigFor(dir)
+	if c != nil && lacksOnlyData(c, err) {
+		return c, nil
+	}
+	return c, err
+}
+
+// withoutRedisSettings is the advice if a node in place of Redis has not told its settings.
+const withoutRedisSettings = "For repld redis-server, use --socket DIR/" + redisServerSocket +
+	". If that node is stopped or older, give --config the output of its --print-config"
+
+func (a *app) runningSettings(ctx context.Context) (admin.Settings, error) {
+	c, err := a.client()
+	if err != nil {
+		return admin.Settings{}, err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(a.timeout, locationsTimeout))
+	defer cancel()
+	return c.Settings(ctx)
+}
+
+// loadConfigOver lets --config override the settings of a running node, except for its names.
+func (a *app) loadConfigOver(running admin.Settings) (*config.Config, error) {
+	c, err := config.Load(config.LoadOptions{
+		File: a.config, Base: []byte(running.YAML), Env: map[string]string{}, WithoutSecrets: true,
+	})
+	if err != nil {
+		return nil, err
+	}
+	if c.Cluster != running.Cluster || c.Node != running.Node {
+		return nil, fmt.Errorf("%s is the file of node %s of %s, but the socket is that of node %s "+
+			"of %s: correct --config or --socket", a.config, c.Node, c.Cluster, running.Node,
+			running.Cluster)
+	}
+	c.FileDir = cmp.Or(c.FileDir, running.FileDir)
+	return c, nil
+}
