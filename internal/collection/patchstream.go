@@ -1,6 +1,7 @@
 package collection
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 
@@ -96,6 +97,7 @@ func (p *Patch) groupChanges(was, is *Stream) (changed []groupChange, removed []
 	for _, g := range had {
 		removed = append(removed, g.Name)
 	}
+	slices.SortFunc(removed, bytes.Compare) // the same states give the same commands
 	return changed, removed, err
 }
 

@@ -96,6 +96,16 @@ func (b *Backend) View(now time.Time) (backend.View, error) {
 	if err := b.checkReadable(); err != nil {
 		return nil, err
 	}
+	v, err := b.CommittedView(now)
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// CommittedView is like [Backend.View], but may be stale: it needs neither a lease nor the
+// permission to read on a standby.
+func (b *Backend) CommittedView(now time.Time) (*View, error) {
 	complete := b.store.Complete() // the view must not be older than this answer
 	v, err := b.openView(now)
 	if err != nil {

@@ -29,7 +29,7 @@ func Export(
 	case req.FieldTTLs:
 		version = rdb.Redis74
 	}
-	f := version.NewWriter(cancelableWriter{ctx, file})
+	f := version.NewWriter(UntilDone(ctx, file))
 	if req.OldestVersion { // the file stands for one that Redis has saved
 		f.Compress()
 	}
@@ -47,7 +47,9 @@ func Export(
 	return out, err
 }
 
-// cancelableWriter fails once ctx has ended.
+// UntilDone returns a writer that fails once ctx has ended.
+func UntilDone(ctx context.Context, w io.Writer) io.Writer { return cancelableWriter{ctx, w} }
+
 type cancelableWriter struct {
 	ctx context.Context
 	to  io.Writer

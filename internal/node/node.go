@@ -288,6 +288,7 @@ func (n *Node) tasks() []group.Task {
 // Run serves until ctx ends or a fatal error occurs. It then shuts down gracefully: it drains the
 // clients and closes the log and the state. It returns nil after a requested stop.
 func (n *Node) Run(ctx context.Context) error {
+	n.resumeAppends()
 	all := startTasks(ctx, n.tasks(), n.fail)
 	n.reportLostRole()
 	n.group.StartAsStandby()

@@ -58,6 +58,7 @@ func (n *Node) openSaves() error {
 		Schedule:   r.Schedule,
 		AppendOnly: r.Dir.AppendOnly,
 		Export:     n.exportForSave,
+		Pin:        n.pinForSave,
 		Applied:    g.State.Applied,
 		Alarm:      alarmSetter(g, alarmSave),
 		Logger:     n.logger,
@@ -74,13 +75,21 @@ func (n *Node) hasNoKeys() bool {
 	return state.Metrics().Keys == 0
 }
 
-func (n *Node) exportForSave(ctx context.Context, file io.Writer) error {
+// checkSavable refuses a state that is not the data of the group.
+func (n *Node) checkSavable() error {
 	status := group.NewBackend(n.group).Status()
 	if n.group.Store.Blank() || status.Link == backend.LinkSync {
 		return errors.New("this node has no complete copy of the data yet; see replctl status")
 	}
 	if gate := n.reshard.Gate(); gate != nil {
 		return errors.New(gate.Message)
+	}
+	return nil
+}
+
+func (n *Node) exportForSave(ctx context.Context, file io.Writer) error {
+	if err := n.checkSavable(); err != nil {
+		return err
 	}
 	_, err := exporter{n}.current(ctx, admin.ExportRequest{OldestVersion: true}, file)
 	return err

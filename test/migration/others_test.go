@@ -34,6 +34,7 @@ func TestOtherServers(t *testing.T) {
 			}
 			t.Run("parameters", TestEveryParameterHasAnOutcome)
 			t.Run("in its place", TestStartInPlaceOfRedis)
+			t.Run("copies of the AOF", loadEachCopyOfAOF)
 			t.Run("files", TestFiles)
 			t.Run("follow", TestFollow)
 			t.Run("replica", TestReplica)

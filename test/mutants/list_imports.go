@@ -88,6 +88,14 @@ var importMutants = []Mutant{
 		File:    "internal/redis/redisdir/decide.go",
 		Find:    "case f.changed:",
 		Replace: "case false:", Layers: layers(redisDirTests)},
+	{Name: "redis-server-cuts-writes-of-redis", Rule: "R24", Critical: true,
+		File:    "internal/redis/redisdir/decide.go",
+		Find:    "case f.grown && !f.ownTail:",
+		Replace: "case false:", Layers: layers(redisDirTests)},
+	{Name: "redis-server-appends-to-linked-backup", Rule: "R33", Critical: true,
+		File:    "internal/redis/redisdir/append.go",
+		Find:    "now.inode.Links > 1",
+		Replace: "false", Layers: layers(redisDirTests)},
 }
 
 var importFileTests = Layer{Name: "importfile", Package: "./internal/redis/importfile"}

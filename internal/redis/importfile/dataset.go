@@ -88,7 +88,9 @@ func (d *Dataset) check(ctx context.Context, name string) error {
 		err = d.scanAndLoad(ctx)
 	}
 	if isAOF || errors.Is(err, rdb.ErrAppendOnly) {
+		onlyBase := multiPart && len(d.files) == 1 // repld appends to that, but Redis does not
 		err = d.checkAOF(ctx)
+		d.Summary.ByRepld = d.Summary.ByRepld && (onlyBase || d.Summary.Commands == 0)
 	}
 	d.Summary.File, d.Summary.Bytes = name, size
 	return err
@@ -114,7 +116,7 @@ func (d *Dataset) checkAOF(ctx context.Context) error {
 	}
 	d.Summary.Format, d.Summary.Commands = formatAOF, replayed.Commands
 	d.Summary.SearchIndexes = replayed.SearchIndexes
-	d.Summary.ByRepld = replayed.ByRepld && replayed.Commands == 0
+	d.Summary.ByRepld = replayed.ByRepld
 	d.Summary.failedReplay = replayed.failedReplay
 	d.Summary.Rejected = append(d.Summary.Rejected, replayed.Rejected...)
 	return err

@@ -3,6 +3,7 @@ package psyncserver
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"repld/internal/base/connlimit"
@@ -19,7 +20,10 @@ type changeSet struct {
 	databaseOps []layout.Effect               // swaps and flushes, in log order
 	rows        collection.ChangedRows
 	libraries   bool
-	bytes       int // approximate memory use
+	flushedAll  bool
+
+	bytes, maxBytes       int   // approximate memory use
+	logBytes, maxLogBytes int64 // of the records
 }
 
 type databaseChanges struct {
@@ -34,11 +38,14 @@ const (
 
 var (
 	errBehind  = fmt.Errorf("the replica is %w: its list of pending changes exceeds %d MiB", connlimit.ErrBehind, maxChangeSetBytes>>20)
+	errLongLog = errors.New("the log of the changes is larger than the file may grow")
 	errHistory = errors.New("the log history of this node has changed")
 )
 
 func newChangeSet() *changeSet {
 	t := &changeSet{rows: collection.ChangedRows{}}
+	t.maxBytes = maxChangeSetBytes
+	t.maxLogBytes = math.MaxInt64
 	for db := range t.databases {
 		t.databases[db].prevDB = db
 	}
@@ -75,6 +82,9 @@ func (t *changeSet) addFromLog(log *wal.Log, from, to wal.Position) error {
 }
 
 func (t *changeSet) add(r wal.Record) error {
+	if t.logBytes += int64(len(r.Payload)); t.logBytes > t.maxLogBytes {
+		return errLongLog
+	}
 	record, err := keychange.Decode(r)
 	if err != nil || record.Conversion {
 		return err
@@ -97,7 +107,7 @@ func (t *changeSet) add(r wal.Record) error {
 		}
 	}
 	t.libraries = t.libraries || len(record.Libraries) > 0
-	if t.bytes > maxChangeSetBytes {
+	if t.bytes > t.maxBytes {
 		return errBehind
 	}
 	return nil
@@ -114,6 +124,7 @@ func (t *changeSet) addDatabaseOp(e layout.Effect) {
 	case e.Op == layout.OpSwap:
 		t.databases[e.Database], t.databases[e.Other] = t.databases[e.Other], t.databases[e.Database]
 	case e.Database == kv.NoDatabase:
+		t.flushedAll = true
 		for db := range t.databases {
 			t.databases[db] = databaseChanges{prevDB: kv.NoDatabase}
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"repld/internal/collection"
@@ -47,7 +48,7 @@ func sendDelta(out *commandWriter, was, is kv.View, t *changeSet) error {
 	}
 	for db, d := range t.databases {
 		s.db = db
-		for key := range d.keys {
+		for _, key := range slices.Sorted(maps.Keys(d.keys)) {
 			if err := errors.Join(s.sendKey([]byte(key), d.prevDB), out.err); err != nil {
 				return err
 			}
@@ -63,7 +64,7 @@ func sendDelta(out *commandWriter, was, is kv.View, t *changeSet) error {
 }
 
 func (s *delta) send(words ...[]byte) bool {
-	if !s.inMulti {
+	if !s.inMulti && !s.out.toFile {
 		s.inMulti = true
 		s.out.writeCommand([]byte("MULTI"))
 	}
@@ -91,6 +92,7 @@ func (s *delta) sendLibraries() error {
 	if err := errors.Join(err1, err2); err != nil || slices.Equal(was, is) {
 		return err
 	}
+	s.out.needs = max(s.out.needs, rdb.Redis7)
 	s.send([]byte("FUNCTION"), []byte("FLUSH"))
 	for _, source := range is {
 		s.send([]byte("FUNCTION"), []byte("LOAD"), []byte(source))
@@ -131,6 +133,9 @@ func (s *delta) sendKey(key []byte, prevDB int) error {
 		s.send([]byte("RESTORE"), key, formatInt(is.ExpireAt), rdb.Encode(o), []byte("REPLACE"), []byte("ABSTTL"))
 		return nil
 	default:
+		if is.Type == kv.TypeStream {
+			s.out.needs = max(s.out.needs, rdb.Redis7)
+		}
 		anew, err := s.patch.SendCollection(key, was, is)
 		if err != nil {
 			return err
@@ -155,7 +160,7 @@ func (s *delta) sendChunks(key []byte, e kv.Entry) error {
 	if err != nil {
 		return err
 	}
-	for name := range s.patch.Changed[e.Rows] {
+	for _, name := range slices.Sorted(maps.Keys(s.patch.Changed[e.Rows])) {
 		chunk, ok, err := s.next.Row(e.Rows, []byte(name))
 		if err != nil {
 			return err
@@ -174,7 +179,12 @@ func (s *delta) sendString(key []byte, e kv.Entry) (err error) {
 		}
 	}
 	words := [][]byte{[]byte("SET"), key, e.Value}
-	if e.ExpireAt != 0 {
+	switch {
+	case e.ExpireAt == 0:
+	case s.out.toFile:
+		s.send(words...)
+		words = [][]byte{[]byte("PEXPIREAT"), key, formatInt(e.ExpireAt)}
+	default:
 		words = append(words, []byte("PXAT"), formatInt(e.ExpireAt))
 	}
 	s.send(words...)

@@ -22,6 +22,8 @@
 // the field expires. The rare stream without a portable RDB encoding
 // (rdb.IsNonPortableStreamString) is also sent after the file.
 //
+// A [Cursor] writes the same deltas for an append-only file.
+//
 // A module value is sent whole, with RESTORE. A replica that is found to lack an enabled module
 // gets no full sync.
 package psyncserver

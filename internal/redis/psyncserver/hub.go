@@ -1,6 +1,7 @@
 package psyncserver
 
 import (
+	"bufio"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -52,10 +53,17 @@ type pinnedState struct {
 	at wal.Position
 }
 
-func pinState(source Source) (s pinnedState, err error) {
-	if s.View, err = source.UnexpiredView(); err != nil {
-		return s, err
+func pinState(source Source) (pinnedState, error) {
+	v, err := source.UnexpiredView()
+	if err != nil {
+		return pinnedState{}, err
 	}
+	return pinView(v)
+}
+
+// pinView closes v if it fails.
+func pinView(v View) (s pinnedState, err error) {
+	s.View = v
 	if err = s.Pin(); err == nil {
 		s.at, err = s.Position()
 	}
@@ -97,7 +105,8 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
 			return err
 		}
 	}
-	l := &link{ReplConf: w, id: newID(), source: h.Source, conn: conn, out: newCommandWriter(conn), loaded: make(chan struct{})}
+	l := &link{ReplConf: w, id: newID(), source: h.Source, conn: conn, loaded: make(chan struct{})}
+	l.out = newCommandWriter(bufio.NewWriterSize(deadlineWriter{conn}, chunkBytes))
 	if !h.addLink(l) {
 		connlimit.Client.Reject(h.LogLimiter, "Redis replica refused", conn, connlimit.ErrReplicas)
 		return resp.Errorf("ERR", "%d replicas follow this node already: follow one of them, or a standby", maxLinks)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"repld/internal/kv"
+	"repld/internal/redis/rdb"
 )
 
 // commandWriter writes commands to a replica and tracks the replication offset as the replica does.
@@ -16,12 +17,16 @@ type commandWriter struct {
 	offset int64
 	db     int // database selected on the replica
 	err    error
+
+	// toFile leaves out MULTI, and the options that Redis 5 lacks.
+	toFile bool
+	needs  rdb.Version // of the oldest Redis that knows the commands so far, or 0 for any
 }
 
 const chunkBytes = 64 << 10
 
-func newCommandWriter(conn net.Conn) *commandWriter {
-	return &commandWriter{w: bufio.NewWriterSize(deadlineWriter{conn}, chunkBytes), db: kv.NoDatabase}
+func newCommandWriter(w *bufio.Writer) *commandWriter {
+	return &commandWriter{w: w, db: kv.NoDatabase}
 }
 
 // deadlineWriter gives the replica replicaTimeout to accept each chunk.
@@ -66,6 +71,7 @@ func (w *commandWriter) selectDB(db int) {
 }
 
 func (w *commandWriter) writeFieldTTL(f fieldTTL) bool {
+	w.needs = rdb.Redis74
 	w.selectDB(f.db)
 	return w.writeCommand([]byte("HPEXPIREAT"), f.key, formatInt(f.at), []byte("FIELDS"), formatInt(1), f.field)
 }

@@ -29,11 +29,11 @@ func TestRenamedInstanceKeepsItsWrites(t *testing.T) {
 		f.AppendOnly = variant&2 != 0
 		f = f.claim()
 		files := f.serve(5)
-		f.must(files.Save(export(save, 5)))
+		f.must(files.Save(both, export(save, 5)))
 		f.must(os.WriteFile(f.Data()+"/newer", nil, 0o600))
 		f.must(os.Rename(f.join("dump"), f.join("renamed")))
 		if stopSaves := variant&4 != 0; stopSaves {
-			f.must(files.Save(export("newer", 6)))
+			f.must(files.Save(both, export("newer", 6)))
 		}
 		d, err := f.sibling("renamed").Claim()
 		if err == nil {
@@ -41,7 +41,7 @@ func TestRenamedInstanceKeepsItsWrites(t *testing.T) {
 		}
 		f.runAdvice(err, "stop it, and run: ")
 		f = f.sibling("renamed").claim()
-		f.must(f.serve(6).Save(export("last", 6)))
+		f.must(f.serve(6).Save(both, export("last", 6)))
 		f.must(os.Remove(f.Data() + "/newer"))
 	}
 }
@@ -67,7 +67,7 @@ func TestVolumeOfReleaseWithoutSerialIsNoticed(t *testing.T) {
 func TestMirrorKeepsWritesSinceItsSave(t *testing.T) {
 	f := newFixture(t)
 	files := f.serve(5)
-	f.must(files.Save(export("saved", 5)))
+	f.must(files.Save(both, export("saved", 5)))
 	mirror := f.copy()
 	f.must(files.Stamp())
 	mirror.unpack(f, "dump", "repld/*")

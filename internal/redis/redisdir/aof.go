@@ -60,13 +60,12 @@ func partNumber(name, prefix string) (number int, isPart bool) {
 
 // aofPlan says how a save becomes the AOF.
 type aofPlan struct {
-	base     string   // the file that gets the snapshot
-	incr     string   // an empty part; "" if the manifest stays as it is
-	manifest string   // its new text
+	base     string   // the file that gets the snapshot, and later the appends
+	manifest string   // its new text; "" if it stays as it is
 	obsolete []string // removed last
 }
 
-// planAOF replaces the AOF by one rename: that of the base if no command follows it, and otherwise
+// planAOF replaces the AOF by one rename: that of the base if there is no other part, and otherwise
 // that of the manifest.
 func (d Dir) planAOF(s survey) aofPlan {
 	if s.selectedName == d.AOFName { // Redis before 7.0 reads no other form
@@ -82,9 +81,7 @@ func (d Dir) planAOF(s survey) aofPlan {
 	}
 	p := d.numberedAOF(last)
 	text, _ := os.ReadFile(d.join(d.manifest())) // without it, there is a new manifest
-	incr, found := find(s.files, p.incr)
-	if s.record.lsn != notSaved && string(text) == p.manifest && found && incr.Size == 0 &&
-		len(parts) == 2 {
+	if s.record.lsn != notSaved && string(text) == p.manifest && len(parts) == 1 {
 		return aofPlan{base: p.base}
 	}
 	p = d.numberedAOF(last + 1)
@@ -92,14 +89,11 @@ func (d Dir) planAOF(s survey) aofPlan {
 	return p
 }
 
+// numberedAOF has no incremental part, because Redis accepts a torn write only in the last one.
 func (d Dir) numberedAOF(number int) aofPlan {
-	p := aofPlan{
-		base: fmt.Sprintf("%s.%d.base.rdb", d.aofPrefix(), number),
-		incr: fmt.Sprintf("%s.%d.incr.aof", d.aofPrefix(), number),
-	}
-	p.manifest = fmt.Sprintf("file %s seq %d type b\nfile %s seq %[2]d type i\n",
-		manifestWord(p.base), number, manifestWord(p.incr))
-	return p
+	base := fmt.Sprintf("%s.%d.base.aof", d.aofPrefix(), number)
+	manifest := fmt.Sprintf("file %s seq %d type b\n", manifestWord(base), number)
+	return aofPlan{base: base, manifest: manifest}
 }
 
 func manifestWord(part string) string {

@@ -15,6 +15,8 @@ type facts struct {
 	marked       bool // an import or a save has once been made here
 	recorded     bool // the data directory has a readable record
 	changed      bool // a file differs from that record
+	grown        bool // instead, the AOF is its recorded content and more, within a recorded append
+	ownTail      bool // if so, the rest is that append before its commit
 	importedElse bool // the record names another file than the selected one
 	putBack      bool // a file equals the record, but someone has written it again
 	mixed        bool // a copy of the data directory was unpacked over other files
@@ -32,6 +34,7 @@ type verdict int
 
 const (
 	serve verdict = iota
+	cutAndServe
 	importSelected
 	importRequested
 	refuseUnrecorded
@@ -99,12 +102,16 @@ func decideWithData(f facts) verdict {
 		return refuseUnrecorded
 	case f.changed:
 		return refuseChanged
+	case f.grown && !f.ownTail:
+		return refuseChanged
 	case f.selected && f.importedElse:
 		return refuseImportedElse
 	case f.behind:
 		return refuseBehind
 	case f.putBack && f.ahead:
 		return refusePutBack
+	case f.grown:
+		return cutAndServe
 	}
 	return serve
 }

@@ -192,7 +192,7 @@ func TestStandbyStartsOnlyBesideEmptySnapshot(t *testing.T) {
 	f.write("dump", "REDIS0009"+end)
 	f.start("starts")
 	f.serve(0)
-	f.must(f.serve(5).Save(export("saved", 5)))
+	f.must(f.serve(5).Save(both, export("saved", 5)))
 	f.write("dump", "REDIS0009"+end)
 	f.start("has changed")
 }

@@ -21,6 +21,10 @@
 // A save adds its files to the record before it renames them, and removes the old entries
 // afterwards. After a crash at any step, each file is therefore complete and in the record.
 //
+// An append does the same with the size and hash that the AOF will have. It then writes and syncs
+// an open guard, the commands, and the byte that commits them. A crash before that byte leaves the
+// old content and the open guard. Redis loads the former, and the next start cuts off the latter.
+//
 // Unpacking a copy of the volume replaces the record too, but removes no file, so recovery could
 // find the newer data or a mix. It also leaves two serial files, which refuses the start before
 // recovery. That needs neither inodes nor times, so a copy in an empty directory starts.

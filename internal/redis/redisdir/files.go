@@ -32,12 +32,13 @@ type Node struct {
 
 // Files are the files of Redis while the node runs. They are not safe for concurrent use.
 type Files struct {
-	d         Dir
-	minFree   int64
-	recovered bool // the node had data at its start
-	last      survey
-	err       error // of the last survey
-	wroteAt   atomic.Pointer[time.Time]
+	d          Dir
+	minFree    int64
+	recovered  bool // the node had data at its start
+	last       survey
+	err        error       // of the last survey
+	appendable *appendable // nil if the next change of the AOF is a rewrite
+	wroteAt    atomic.Pointer[time.Time]
 
 	// For tests.
 	freeBytes func(dir string) (int64, error)
@@ -96,13 +97,21 @@ func (d Dir) Open(n Node) (*Files, error) {
 	}
 	if err != nil {
 		n.Logger.Warn("failed to update the record of the files of Redis", "error", err)
+	} else if base, found := f.copyOfDump(); found && f.last.record.lsn > savedEarlier {
+		if base.Size > s.files[0].Size {
+			f.continueBase(base)
+		}
 	}
 	return f, nil
 }
 
 // accept records exactly the files of s. One that is absent now is foreign when it returns.
 func (f *Files) accept(s survey) error {
+	err := f.d.settle(&s)
 	f.last = s
+	if err != nil {
+		return err
+	}
 	switch r := &f.last.record; {
 	case !slices.EqualFunc(s.files, r.Files, file.hasContentOf):
 		r.Files = s.files
@@ -141,10 +150,29 @@ func (f *Files) isOutdated() bool {
 	case s.record.lsn == notSaved:
 		return s.other && s.record.Source == ""
 	}
-	isCopy := func(part file) bool { return part.SHA256 == s.files[0].SHA256 }
 	dump, _ := find(s.record.Files, f.d.DumpName) // a copy of the volume may have other times
 	newerAOF := dump.Modified < newest(s.record.Files)
-	return (f.d.AppendOnly || newerAOF) && s.other && !slices.ContainsFunc(s.files[1:], isCopy)
+	_, copied := f.copyOfDump()
+	return (f.d.AppendOnly || newerAOF) && s.other && !copied
+}
+
+// copyOfDump returns the part of the AOF that is of the same save as the snapshot, and has had no
+// append since.
+func (f *Files) copyOfDump() (part file, found bool) {
+	files := f.last.files
+	if len(files) == 0 || files[0].Name != f.d.DumpName {
+		return part, false
+	}
+	dump := files[0]
+	from := max(0, dump.Size-int64(len(rdb.Fingerprint{}.Checksum)))
+	end := string(f.d.readAt(dump.Name, from, int(dump.Size-from))) + baseEnd
+	for _, part := range files[1:] {
+		if part.SHA256 == dump.SHA256 || (part.Size == dump.Size+int64(len(baseEnd)) &&
+			string(f.d.readAt(part.Name, from, len(end))) == end) {
+			return part, true
+		}
+	}
+	return part, false
 }
 
 // SetAppendOnly says whether the following saves write the AOF.

@@ -32,10 +32,10 @@ func TestInstancesNeverShareData(t *testing.T) {
 	queue.AOFName = "log.queue"
 	for range 2 {
 		for _, f := range []fixture{store, cache, queue} {
-			f.must(f.claim().serve(5).Save(export(f.DumpName, 5)))
+			f.must(f.claim().serve(5).Save(both, export(f.DumpName, 5)))
 		}
 	}
-	store.requireText("aofs/*.rdb", "storequeue")
+	store.requireText("aofs/*.aof", "storequeue")
 }
 
 func TestOperatorMayNameTheOwner(t *testing.T) {
@@ -102,7 +102,7 @@ func TestInstanceWithoutAOFLeavesThatOfOthers(t *testing.T) {
 	second.start("starts")
 	second.serve(6)
 	second.AppendOnly, second.AOFName = true, "own"
-	second.must(second.serve(6).Save(export("saved", 6)))
+	second.must(second.serve(6).Save(both, export("saved", 6)))
 	first.requireText(manifest, "old")
 }
 

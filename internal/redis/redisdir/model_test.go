@@ -1,6 +1,8 @@
 package redisdir
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
 	"repld/test/support/testenv"
@@ -23,6 +25,15 @@ const (
 	eitherFile // as the source
 )
 
+// tail is what a crash in an append, and a Redis after it, have left at the end of the AOF.
+type tail int8
+
+const (
+	noTail tail = iota
+	uncommitted
+	byRedis
+)
+
 // world is a directory and a configuration, with the history that the directory does not show.
 type world struct {
 	files      [2]content
@@ -38,6 +49,7 @@ type world struct {
 	owesWrites bool    // it has served imported data, and nobody has given that up
 
 	saving    bool // the record also lists the files of an unfinished save
+	tail      tail // after the content of the AOF
 	unsaved   bool // the data has writes that no file has
 	torn      bool // the data lacks writes of the last save
 	putBack   bool // the snapshot was replaced by an equal one
@@ -56,7 +68,17 @@ func (w world) isOwn(file int) bool {
 
 func (w world) hasOnlyEmptyDump() bool { return w.replicated && w.files == [2]content{noKeys} }
 
+// verdict is that of a start, which then serves if it has cut an append off.
 func (w world) verdict() verdict {
+	if v := w.decide(); v != cutAndServe {
+		return v
+	}
+	return serve
+}
+
+func (w world) hasTail() bool { return w.tail != noTail && w.files[aofFile] == ownSave }
+
+func (w world) decide() verdict {
 	own, other := w.files[w.selected], w.files[1-w.selected]
 	f := facts{
 		anyFile: w.files != [2]content{}, selected: own != absent, other: other != absent,
@@ -65,8 +87,9 @@ func (w world) verdict() verdict {
 		replicated: w.replicated, hasData: w.data, marked: w.marked, recorded: w.recorded,
 		importedElse: w.source == 1-w.selected,
 		changed:      !w.isOwn(snapshotFile) || !w.isOwn(aofFile),
-		putBack:      w.putBack && w.files[snapshotFile] != absent,
-		requested:    w.requested, loadable: w.files != [2]content{},
+		grown:        w.hasTail(), ownTail: w.tail == uncommitted,
+		putBack:   w.putBack && w.files[snapshotFile] != absent,
+		requested: w.requested, loadable: w.files != [2]content{},
 		behind: w.torn, ahead: w.unsaved,
 		mixed: w.mixed, restoredSave: w.ofCopy && own != absent,
 		onlyEmpty: w.hasOnlyEmptyDump(),
@@ -82,6 +105,7 @@ func (w *world) start() {
 		w.data, w.recorded = true, true
 		w.record = w.files
 		w.source = w.selected
+		w.tail = noTail
 		w.base = w.files[w.selected]
 	case importRequested:
 		w.giveUpData()
@@ -89,6 +113,7 @@ func (w *world) start() {
 		w.record = w.files
 		w.source = eitherFile
 		w.requested = false
+		w.tail = noTail // it is now a part of the recorded content
 	case serve:
 		if w.hasOnlyEmptyDump() && !w.recorded {
 			w.recorded, w.adopted = true, true
@@ -99,6 +124,7 @@ func (w *world) start() {
 		w.marked = w.marked || w.owesWrites
 		w.record = w.files
 		w.saving, w.torn, w.putBack = false, false, false
+		w.tail = noTail
 	default:
 	}
 }
@@ -134,6 +160,31 @@ func (w *world) save(steps int) {
 	if steps == saveSteps {
 		w.record = w.files
 		w.saving, w.unsaved = false, false
+	}
+}
+
+// appendSteps is the number of steps of an append: the record, the guard and the commands, the
+// commit, the record.
+const appendSteps = 4
+
+// appendChanges crashes after so many steps.
+func (w *world) appendChanges(steps int) {
+	if w.verdict() != serve || w.selected != aofFile || w.files[aofFile] != ownSave {
+		return
+	}
+	w.start()
+	w.saving = steps < appendSteps
+	w.unsaved = w.unsaved && steps < appendSteps
+	w.aofIsNewer = w.aofIsNewer || steps > 1
+	if steps == 2 {
+		w.tail = uncommitted
+	}
+}
+
+// redisAppends is a Redis before 7.0, which cuts the uncommitted commands off and adds its own.
+func (w *world) redisAppends() {
+	if w.hasTail() {
+		w.tail = byRedis
 	}
 }
 
@@ -198,7 +249,8 @@ func allEvents() []event {
 		(*world).start, (*world).loseData, (*world).giveUpData, (*world).moveOtherAway,
 		(*world).selectOther, (*world).toggleReplicated, (*world).damageRecord,
 		(*world).copyWithoutTimes, (*world).write, (*world).putSnapshotBack,
-		(*world).copyRunningVolume, (*world).request,
+		(*world).copyRunningVolume, (*world).request, (*world).redisAppends,
+		func(w *world) { w.appendChanges(2) }, // servesAfterEverySave has the other steps
 	}
 	for steps := 1; steps <= saveSteps; steps++ {
 		events = append(events, func(w *world) { w.save(steps) })
@@ -206,6 +258,9 @@ func allEvents() []event {
 	for c := noKeys; c <= testenv.Size(lastContent-1, lastContent); c++ {
 		events = append(events, func(w *world) { // Redis runs
 			w.files[w.selected] = c
+			if w.selected == aofFile {
+				w.tail = noTail
+			}
 			w.aofIsNewer = w.selected == aofFile
 		})
 	}
@@ -255,6 +310,12 @@ func (w world) servesAfterEverySave() bool {
 			return false
 		}
 	}
+	for steps := 1; steps <= appendSteps; steps++ {
+		next := w
+		if next.appendChanges(steps); next.verdict() != serve {
+			return false
+		}
+	}
 	return true
 }
 
@@ -266,6 +327,10 @@ func (w world) violation() string {
 	switch {
 	case (v == serve || v == importSelected) && w.owesWrites && !w.data:
 		return "acknowledged writes are dropped without consent"
+	case v == serve && w.hasTail() && w.tail == byRedis:
+		return "writes of a Redis are cut off or ignored"
+	case v == serve && w.hasTail() != (w.decide() == cutAndServe):
+		return "an unfinished append stays, or a finished one is cut off"
 	case v == serve && w.mixed:
 		return "a restored volume is ignored"
 	case v == refuseMixedWithSave && !w.ofCopy:
@@ -289,15 +354,15 @@ func (w world) violation() string {
 	case v == serve && w.torn && max(own, other) != absent && !leftover:
 		return "the node lacks a part of its own save"
 	case v == serve && !w.servesAfterEverySave():
-		return "a save causes a refusal"
+		return "a save or an append causes a refusal"
 	case !w.servesWithin(5):
 		return "the advice leads nowhere"
 	}
 	return ""
 }
 
-// TestEveryHistory explores all orders of runs of Redis and the node, saves, crashes, losses,
-// restores and mistakes.
+// TestEveryHistory explores all orders of runs of Redis and the node, saves, appends, crashes,
+// losses, restores and mistakes.
 func TestEveryHistory(t *testing.T) {
 	events := allEvents()
 	seen := map[world]bool{{}: true}
@@ -311,7 +376,7 @@ func TestEveryHistory(t *testing.T) {
 		} {
 			restored := w
 			unpack(&restored)
-			reached[restored.verdict()] = true
+			reached[restored.decide()] = true
 			if problem := restored.violation(); problem != "" {
 				t.Fatalf("%s: verdict %d in %+v", problem, restored.verdict(), restored)
 			}
@@ -319,13 +384,16 @@ func TestEveryHistory(t *testing.T) {
 		for _, happen := range events {
 			next := w
 			happen(&next)
+			if !next.hasTail() {
+				next.tail = noTail
+			}
 			if !seen[next] {
 				seen[next] = true
 				queue = append(queue, next)
 			}
 		}
 	}
-	for v := range remedies {
+	for _, v := range append(slices.Collect(maps.Keys(remedies)), cutAndServe) {
 		if !reached[v] {
 			t.Errorf("no history ends in verdict %d", v)
 		}

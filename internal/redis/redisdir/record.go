@@ -21,8 +21,8 @@ import (
 )
 
 // record is the document in the envelope [datadir.RedisFiles]. It also lists the files that were
-// not loaded, because a change of any shows that a Redis has run. During a save, it has two entries
-// for a name.
+// not loaded, because a change of any shows that a Redis has run. During a save or an append, it
+// has two entries for a name.
 type record struct {
 	Files  []file `json:"files"`
 	Source string `json:"source,omitempty"` // the one that was loaded; "" if either will do
@@ -128,7 +128,13 @@ func (d Dir) compare(s *survey) (err error) {
 		switch {
 		case renamed && f.Name == d.DumpName && f.SHA256 == former.SHA256:
 		case !slices.ContainsFunc(s.record.Files, f.hasContentOf):
-			s.changedNames = append(s.changedNames, f.Name)
+			grown, err := d.findGrown(s, *f)
+			if err != nil {
+				return err
+			}
+			if !grown {
+				s.changedNames = append(s.changedNames, f.Name)
+			}
 		case copied:
 		case !was.isSameFile(f.inode):
 			s.rewrittenNames = append(s.rewrittenNames, f.Name)

@@ -19,7 +19,7 @@ func (d Dir) judge(s survey) (source string, err error) {
 	}
 	startEmpty := d.siblingAdvice(s) + "To start empty, " + d.MoveAway()
 	switch decide(s.facts) {
-	case serve:
+	case serve, cutAndServe:
 	case importSelected:
 		source = d.join(s.selectedName)
 	case importRequested:

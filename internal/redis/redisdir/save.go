@@ -15,47 +15,48 @@ import (
 	"repld/wal"
 )
 
-// Save replaces the snapshot, and with [Dir.AppendOnly] the AOF, by the RDB file that export
-// writes. export returns an LSN of this node up to which the file has all writes. The files are
-// durable on return.
-func (f *Files) Save(export func(io.Writer) (wal.LSN, error)) error {
-	return f.save(export, []string{f.d.DumpName})
+// Plan says which files a save replaces.
+type Plan struct {
+	Snapshot bool
+	AOF      bool // it needs [Dir.AppendOnly]
+	// Continued lets [Files.Append] follow. The export must be exactly the state at its LSN.
+	Continued bool
 }
 
-// SaveAOF is like [Files.Save], but leaves the snapshot as it is. It needs [Dir.AppendOnly].
-func (f *Files) SaveAOF(export func(io.Writer) (wal.LSN, error)) error {
-	if f.last.record.lsn == notSaved && f.last.other {
-		return f.Save(export) // the snapshot must not remain a link to its kept original
-	}
-	return f.save(export, nil)
-}
-
-// save writes the AOF, if there is one, and the named snapshots.
-func (f *Files) save(export func(io.Writer) (wal.LSN, error), snapshots []string) error {
+// Save replaces files by the RDB file that export writes. export returns an LSN of this node up to
+// which the file has all writes, as the AOF must if it stays. The files are durable on return.
+func (f *Files) Save(p Plan, export func(io.Writer) (wal.LSN, error)) error {
 	if f.err = f.check(nil); f.err != nil {
 		return f.err
 	}
 	defer f.d.removeTemps()
 	var aof aofPlan
-	if f.d.AppendOnly {
+	var targets []target
+	if p.AOF && f.d.AppendOnly {
+		f.appendable = nil
 		aof = f.d.planAOF(f.last)
-		snapshots = slices.Insert(snapshots, 0, aof.base)
+		targets = append(targets, target{name: aof.base})
+		if p.Continued {
+			targets[0].suffix = baseEnd
+		}
 	}
-	var written []file
-	if aof.incr != "" {
-		for _, part := range [][2]string{{aof.incr, ""}, {f.d.manifest(), aof.manifest}} {
-			files, err := f.writeTemps(part[:1], func(w io.Writer) error {
-				_, err := io.WriteString(w, part[1])
-				return err
-			})
-			if err != nil {
-				return err
-			}
-			written = append(written, files...)
+	// The snapshot must not remain a link to its kept original.
+	if p.Snapshot || (f.last.record.lsn == notSaved && f.last.other) {
+		targets = append(targets, target{name: f.d.DumpName})
+	}
+	var manifest []file
+	var err error
+	if aof.manifest != "" {
+		manifest, err = f.writeTemps([]target{{name: f.d.manifest()}}, func(w io.Writer) error {
+			_, err := io.WriteString(w, aof.manifest)
+			return err
+		})
+		if err != nil {
+			return err
 		}
 	}
 	var lsn wal.LSN
-	files, err := f.writeTemps(snapshots, func(w io.Writer) (err error) {
+	files, err := f.writeTemps(targets, func(w io.Writer) (err error) {
 		lsn, err = export(w)
 		return err
 	})
@@ -65,8 +66,12 @@ func (f *Files) save(export func(io.Writer) (wal.LSN, error), snapshots []string
 	if f.err = f.check(nil); f.err != nil { // the export may have taken long
 		return f.err
 	}
-	// The manifest follows the parts that it names, and the snapshot comes last.
-	return f.publish(slices.Insert(files, 1, written...), aof.obsolete, lsn)
+	// The manifest follows the part that it names, and the snapshot comes last.
+	err = f.publish(slices.Insert(files, 1, manifest...), aof.obsolete, lsn)
+	if err == nil && targets[0].suffix != "" {
+		f.continueBase(files[0])
+	}
+	return err
 }
 
 // publish renames the temporary files of written, in their order.
@@ -158,7 +163,7 @@ func (f *Files) linkOrCopy(from, to string) error {
 		return err
 	}
 	defer in.Close()
-	_, err = f.writeTemps([]string{to}, func(w io.Writer) error {
+	_, err = f.writeTemps([]target{{name: to}}, func(w io.Writer) error {
 		_, err := io.Copy(w, in)
 		return err
 	})

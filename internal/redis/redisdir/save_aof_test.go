@@ -9,9 +9,9 @@ import (
 func TestSaveOfAOFLeavesSnapshotOutdated(t *testing.T) {
 	f := newFixture(t, "dump", "log")
 	f.AppendOnly = true
-	f.must(f.serve(4).SaveAOF(export("first", 4)))
+	f.must(f.serve(4).Save(Plan{AOF: true}, export("first", 4)))
 	f.must(os.Chtimes(f.join("dump"), time.Time{}, time.Now().Add(-time.Minute))) // a coarse clock
-	f.must(f.serve(4).SaveAOF(export("second", 5)))
+	f.must(f.serve(4).Save(Plan{AOF: true}, export("second", 5)))
 	f.requireText("dump", "first")
 	f.requireText("log", "second")
 	f = f.copy()
@@ -27,8 +27,8 @@ func TestSaveOfAOFLeavesSnapshotOutdated(t *testing.T) {
 func TestSaveOfAOFWritesOnlyOneForm(t *testing.T) {
 	f := newFixture(t)
 	f.AppendOnly = true
-	f.must(f.serve(5).SaveAOF(export("saved", 5)))
-	f.requireText("aofs/*.rdb", "saved")
+	f.must(f.serve(5).Save(Plan{AOF: true}, export("saved", 5)))
+	f.requireText("aofs/*.aof", "saved")
 	f.requireText("log", "")
 	f.requireText("dump", "")
 }

@@ -85,6 +85,8 @@ func (f fixture) copy() fixture {
 	return f
 }
 
+var both = Plan{Snapshot: true, AOF: true}
+
 func export(text string, lsn wal.LSN) func(io.Writer) (wal.LSN, error) {
 	return func(w io.Writer) (wal.LSN, error) {
 		_, err := io.WriteString(w, text)
@@ -101,7 +103,7 @@ func (f fixture) saveUntil(steps int, text string) (crashed bool) {
 		}
 	}
 	defer func() { crashed = steps == 0 && recover() != nil }()
-	f.must(files.Save(export(text, 9)))
+	f.must(files.Save(both, export(text, 9)))
 	return false
 }
 
@@ -109,13 +111,13 @@ func TestSaveMayStopAfterEveryStep(t *testing.T) {
 	for steps, more := 1, true; more; steps++ {
 		f := newFixture(t, "dump", "aofs/log.1.base.rdb", "aofs/log.1.incr.aof")
 		f.AppendOnly = true
-		f.write(manifest, f.numberedAOF(1).manifest)
+		f.write(manifest, "file log.1.base.rdb seq 1 type b\nfile log.1.incr.aof seq 1 type i\n")
 		more = f.saveUntil(steps, "new")
 		if aof := f.readAOF(); aof != "oldold" && aof != "new" {
 			t.Fatalf("after %d steps, Redis would load %q", steps, aof)
 		}
 		f.copy().serve(10)
-		f.must(f.serve(10).Save(export("last", 10)))
+		f.must(f.serve(10).Save(both, export("last", 10)))
 		f.requireText("dump", "last")
 		f.requireText("aofs/*.[0-9].*", "last")
 		f.requireText("repld.original/*/dump", "old")
@@ -129,7 +131,7 @@ func TestSaveMayStopAfterEveryStep(t *testing.T) {
 func TestAOFOfRedis6KeepsItsForm(t *testing.T) {
 	f := newFixture(t, "log")
 	f.AppendOnly = true
-	f.must(f.serve(5).Save(export("new", 5)))
+	f.must(f.serve(5).Save(both, export("new", 5)))
 	f.requireText("log", "new")
 	f.requireText(manifest, "")
 }
@@ -160,7 +162,7 @@ func TestSnapshotThatWasPutBackIsLoadedOnRequest(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t)
 			f.AppendOnly = true
-			f.must(f.serve(5).Save(export("saved", 5)))
+			f.must(f.serve(5).Save(both, export("saved", 5)))
 			f.write("repld/newer", "writes")
 			putBack(f)
 			f.followAdvice(6, "put back", "dump")
@@ -174,7 +176,7 @@ func TestSnapshotThatWasPutBackIsLoadedOnRequest(t *testing.T) {
 
 func TestHarmlessChangesCauseNoRefusal(t *testing.T) {
 	f := newFixture(t)
-	f.must(f.serve(5).Save(export("saved", 5)))
+	f.must(f.serve(5).Save(both, export("saved", 5)))
 	f.write("dump", "saved")
 	f.serve(5) // the data equals the file
 	f.must(os.Chmod(f.join("dump"), 0o640))
@@ -189,7 +191,7 @@ func TestHarmlessChangesCauseNoRefusal(t *testing.T) {
 func TestReturnedRedisIsLoadedFromItsAOF(t *testing.T) {
 	f := newFixture(t)
 	f.AppendOnly = true
-	f.must(f.serve(5).Save(export("saved", 5)))
+	f.must(f.serve(5).Save(both, export("saved", 5)))
 	f.write("dump", "by Redis")
 	f.write("aofs/log.1.incr.aof", "later")
 	f.followAdvice(5, "has changed", manifest)
@@ -197,7 +199,7 @@ func TestReturnedRedisIsLoadedFromItsAOF(t *testing.T) {
 
 func TestDataThatLacksItsSaveIsRefused(t *testing.T) {
 	f := newFixture(t)
-	f.must(f.serve(5).Save(export("saved", 5)))
+	f.must(f.serve(5).Save(both, export("saved", 5)))
 	f.copy().followAdvice(4, "copy of a running node", "dump")
 	f.requireError(f.Explain(errors.New("damaged")), "touch "+f.join("dump.load"))
 	f.must(os.RemoveAll(f.Data()))
@@ -207,7 +209,7 @@ func TestDataThatLacksItsSaveIsRefused(t *testing.T) {
 func TestRestoreEndsPositionOfLastSave(t *testing.T) {
 	for _, end := range []wal.LSN{4, 5} {
 		f := newFixture(t)
-		f.must(f.serve(5).Save(export("saved", 5)))
+		f.must(f.serve(5).Save(both, export("saved", 5)))
 		n := Node{End: end, RestoreEpoch: 3, Logger: slog.New(slog.DiscardHandler)}
 		for range 2 {
 			files, err := f.Open(n)
@@ -216,7 +218,7 @@ func TestRestoreEndsPositionOfLastSave(t *testing.T) {
 			}
 			f.must(files.check(nil))
 		}
-		f.must(f.serve(end).Save(export("restored", end)))
+		f.must(f.serve(end).Save(both, export("restored", end)))
 		n.End--
 		_, err := f.Open(n)
 		f.requireError(err, "copy of a running node")
@@ -246,7 +248,7 @@ func TestDoubtfulRequestIsRefused(t *testing.T) {
 func TestSaveKeepsForeignFile(t *testing.T) {
 	f := newFixture(t, "dump")
 	files := f.serve(5)
-	err := files.Save(func(io.Writer) (wal.LSN, error) {
+	err := files.Save(both, func(io.Writer) (wal.LSN, error) {
 		f.write("dump", "foreign")
 		return 5, nil
 	})
@@ -254,7 +256,7 @@ func TestSaveKeepsForeignFile(t *testing.T) {
 	f.requireError(files.Check(nil), "move dump out of")
 	f.requireText("dump", "foreign")
 	f.must(os.Remove(f.join("dump")))
-	f.must(files.Save(export("saved", 5)))
+	f.must(files.Save(both, export("saved", 5)))
 }
 
 func TestExportIntoDirectoryIsAdopted(t *testing.T) {
@@ -275,9 +277,9 @@ func TestSaveLeavesSpaceForWrites(t *testing.T) {
 	files := f.serve(5)
 	files.minFree = 100
 	files.freeBytes = func(string) (int64, error) { return 104, nil }
-	f.requireError(files.Save(export("large", 5)), "free up space")
+	f.requireError(files.Save(both, export("large", 5)), "free up space")
 	f.requireText("*dump*", "old")
-	f.must(files.Save(export("fits", 5)))
+	f.must(files.Save(both, export("fits", 5)))
 }
 
 func TestMissingOrOlderAOFIsOutdated(t *testing.T) {
@@ -289,16 +291,16 @@ func TestMissingOrOlderAOFIsOutdated(t *testing.T) {
 			t.Fatalf("%+v", files.Saved())
 		}
 		f.must(files.SetAppendOnly(appendOnly))
-		f.must(files.Save(export(fmt.Sprint(appendOnly), 5)))
+		f.must(files.Save(both, export(fmt.Sprint(appendOnly), 5)))
 	}
 }
 
 func TestOtherFilesBesideAOF(t *testing.T) {
 	f := newFixture(t)
 	f.AppendOnly = true
-	f.must(f.serve(5).Save(export("saved", 5)))
+	f.must(f.serve(5).Save(both, export("saved", 5)))
 	f.write("aofs/log.1.base.rdb.gz", "of a backup job")
-	f.must(f.serve(6).Save(export("saved", 6)))
+	f.must(f.serve(6).Save(both, export("saved", 6)))
 	f.write("log", "put back")
 	f.start("aofs/log.* away. To load log at")
 	f.write("log.load", "")

@@ -22,9 +22,9 @@ func (f fixture) unpack(backup fixture, patterns ...string) {
 func TestEveryMixOfOlderAndNewerFiles(t *testing.T) {
 	parts := []string{"dump", "repld/redis-files", "repld/redis-inodes", "repld/redis-serial.*"}
 	origin := newFixture(t)
-	origin.must(origin.serve(5).Save(export("older", 5)))
+	origin.must(origin.serve(5).Save(both, export("older", 5)))
 	backup := origin.copy()
-	origin.must(origin.serve(9).Save(export("newer", 9)))
+	origin.must(origin.serve(9).Save(both, export("newer", 9)))
 	for mix := 1; mix < 1<<len(parts); mix++ {
 		if mix == 0b0100 { // older inodes alone are like those of a copy
 			continue
@@ -36,7 +36,7 @@ func TestEveryMixOfOlderAndNewerFiles(t *testing.T) {
 				f.unpack(backup, part)
 			}
 		}
-		if running.Save(export("later", 9)) == nil {
+		if running.Save(both, export("later", 9)) == nil {
 			t.Errorf("mix %04b: a save has replaced the snapshot", mix)
 		}
 		_, err := f.open(9)
@@ -56,7 +56,7 @@ func TestVolumeWithoutCurrentSaveIsRestoredAgain(t *testing.T) {
 	for name, later := range map[string]func(fixture, *Files){
 		"stop":    func(f fixture, files *Files) { f.must(files.Stamp()) },
 		"restart": func(f fixture, _ *Files) { f.serve(9) },
-		"save":    func(f fixture, files *Files) { f.must(files.Save(export("newer", 9))) },
+		"save":    func(f fixture, files *Files) { f.must(files.Save(both, export("newer", 9))) },
 	} {
 		f := newFixture(t)
 		files := f.serve(5)
@@ -100,7 +100,7 @@ func TestCrashBeforeSerialIsRenamed(t *testing.T) {
 	f := newFixture(t, "dump")
 	files := f.serve(5)
 	before := f.serials()[0]
-	f.must(files.Save(export("saved", 5)))
+	f.must(files.Save(both, export("saved", 5)))
 	f.must(os.Rename(f.join("repld/"+f.serials()[0]), f.join("repld/"+before)))
 	f.serve(6)
 }

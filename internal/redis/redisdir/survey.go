@@ -25,6 +25,7 @@ type survey struct {
 	requestedName           string   // the file that a single one asks for
 	sibling                 string   // the data directory of facts.ofSibling
 	layers                  layers
+	grownFrom               file // the entry of facts.grown
 
 	changedNames   []string // their content is not in the record
 	rewrittenNames []string // they have the recorded content in another file
@@ -62,6 +63,9 @@ func (d Dir) survey() (s survey, err error) {
 	s.importedElse = s.record.Source != "" && s.record.Source != s.selectedName
 	err = d.compare(&s)
 	s.changed = len(s.changedNames) > 0
+	if s.grown && !s.ownTail {
+		s.changedNames = append(s.changedNames, s.grownFrom.Name) // for the advice, and for saves
+	}
 	s.restoredSave = s.restoredSave &&
 		!slices.Contains(s.changedNames, cmp.Or(s.selectedName, s.otherName))
 	s.putBack = len(s.rewrittenNames)+len(s.touchedNames) > 0

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"io/fs"
 	"os"
@@ -81,13 +82,19 @@ func (d Dir) createTemp(name string) (*os.File, error) {
 	return out, err
 }
 
-// writeTemps durably stores the output of write in the temporary file of each name.
-func (f *Files) writeTemps(names []string, write func(io.Writer) error) ([]file, error) {
-	sum := sha256.New()
-	writers := []io.Writer{sum}
+// target is a file that [Files.writeTemps] writes.
+type target struct {
+	name   string
+	suffix string // follows the output that all targets share
+}
+
+// writeTemps durably stores the output of write in the temporary file of each target.
+func (f *Files) writeTemps(targets []target, write func(io.Writer) error) ([]file, error) {
+	shared := sha256.New().(hash.Cloner)
+	writers := []io.Writer{shared}
 	var temps []*os.File
-	for _, name := range names {
-		out, err := f.d.createTemp(name)
+	for _, t := range targets {
+		out, err := f.d.createTemp(t.name)
 		if err != nil {
 			return nil, err
 		}
@@ -100,14 +107,18 @@ func (f *Files) writeTemps(names []string, write func(io.Writer) error) ([]file,
 	}
 	var written []file
 	for i, out := range temps {
-		if err := errors.Join(out.Sync(), out.Close()); err != nil {
+		sum, err := shared.Clone()
+		if err == nil {
+			_, err = io.WriteString(io.MultiWriter(sum, out), targets[i].suffix)
+		}
+		if err := errors.Join(err, out.Sync(), out.Close()); err != nil {
 			return nil, err
 		}
-		w, err := f.d.stat(tempName(names[i]))
+		w, err := f.d.stat(tempName(targets[i].name))
 		if err != nil {
 			return nil, err
 		}
-		w.Name = names[i]
+		w.Name = targets[i].name
 		w.SHA256 = hex.EncodeToString(sum.Sum(nil))
 		written = append(written, w)
 	}

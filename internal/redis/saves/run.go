@@ -3,11 +3,13 @@ package saves
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
 
 	"repld/internal/base/aligntick"
+	"repld/internal/redis/redisdir"
 	"repld/wal"
 )
 
@@ -16,7 +18,7 @@ const (
 	// A scheduled save waits for pauseFactor times as long as the last save took.
 	pauseFactor = 19
 	retryDelay  = 5 * time.Second
-	// aofInterval keeps a small data set with steady writes from being rewritten all the time.
+	// aofInterval keeps steady writes from changing the AOF all the time.
 	aofInterval = 10 * time.Second
 	// copyPause is limited, because some clients turn rewrites off for good.
 	copyPause = 15 * time.Minute
@@ -34,8 +36,13 @@ func (s *Saver) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		exports := s.recentExports()
 		conflict := s.o.Files.Check(exports)
+		s.pollCursor()
 		if s.isDue() {
 			s.save(ctx)
+			continue
+		}
+		if s.cursor != nil && s.isAOFDue(s.appendNotBefore) {
+			s.appendChanges(ctx)
 			continue
 		}
 		var poll <-chan time.Time
@@ -53,21 +60,32 @@ func (s *Saver) Run(ctx context.Context) {
 	}
 }
 
+// isDue reports whether a file has to be replaced.
 func (s *Saver) isDue() bool {
-	now := time.Now()
 	s.mu.Lock()
 	requested := s.mu.next != nil
-	paused := now.Before(s.notBefore) || now.Before(s.mu.copyUntil) || !s.ready.Load()
-	aofLags := s.mu.status.AppendOnly && (s.aof.err != nil || s.mu.aofSaved != s.o.Applied())
 	s.mu.Unlock()
-	if requested || paused {
-		return requested
-	}
+	return requested || (s.cursor == nil && s.isAOFDue(s.notBefore)) ||
+		(!s.isPaused(s.notBefore) && s.isSnapshotDue())
+}
+
+// isPaused reports whether scheduled work has to wait.
+func (s *Saver) isPaused(notBefore time.Time) bool {
+	now := time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return now.Before(notBefore) || now.Before(s.mu.copyUntil) || !s.ready.Load()
+}
+
+func (s *Saver) isAOFDue(notBefore time.Time) bool {
+	s.mu.Lock()
+	lags := s.mu.status.AppendOnly && (s.aof.err != nil || s.mu.aofSaved != s.o.Applied())
+	s.mu.Unlock()
 	interval := aofInterval
 	if s.aof.forClient {
 		interval = savePause
 	}
-	return (aofLags && now.Sub(s.aof.savedAt) >= interval) || s.isSnapshotDue()
+	return lags && !s.isPaused(notBefore) && time.Since(s.aof.savedAt) >= interval
 }
 
 // isSnapshotDue also repeats a failed save, unless there is no schedule.
@@ -81,11 +99,14 @@ func (s *Saver) isSnapshotDue() bool {
 // clients have gone and the context of [Saver.Run] has ended.
 func (s *Saver) Finish() (err error) {
 	<-s.stopped
+	defer s.dropCursor(errStopping)
 	_ = s.o.Files.Check(s.recentExports()) // the save or the next start reports a conflict
 	s.mu.Lock()
 	mode := s.mu.atStop
 	s.mu.Unlock()
-	current := s.Status().Changes == 0 && s.o.Files.Saved().Complete && !s.outdated
+	// Only an AOF that is of the same save as the snapshot is continued after the next start.
+	saved := s.o.Files.Saved()
+	current := s.Status().Changes == 0 && saved.Complete && !saved.Outdated && !s.outdated
 	if s.SavesAtStop(mode) && !current {
 		s.o.Logger.Info("saving before the stop; if this is interrupted, only the files of Redis " +
 			"lack writes")
@@ -105,7 +126,8 @@ func (s *Saver) Finish() (err error) {
 // attempt is one save.
 type attempt struct {
 	request       *request // that it answers, or nil
-	snapshot, aof bool     // the files that it writes
+	snapshot, aof bool     // the files that it brings up to date
+	current       bool     // they need all acknowledged writes
 	at            wal.Position
 	err           error
 }
@@ -116,16 +138,28 @@ func (s *Saver) save(ctx context.Context) {
 	_ = s.o.Files.Check(s.recentExports()) // Save reports a conflict
 	began := time.Now()
 	a := s.begin(began)
+	if s.cursor != nil && a.aof && a.snapshot && !a.current {
+		s.appendChanges(ctx) // the snapshot is then written alone
+	} else {
+		s.dropCursor(errReplaced)
+	}
+	rewrites := s.cursor == nil
 	a.at, a.err = s.writeFiles(ctx, a)
 	took := time.Since(began)
 	s.notBefore = time.Now().Add(pauseFactor * took)
+	if a.err != nil {
+		s.dropCursor(a.err)
+	}
 	switch {
+	case a.err == nil && !rewrites:
+		s.snapshot = outcome{savedAt: time.Now()}
 	case a.err == nil:
+		s.rewriteTook = took
+		s.appendNotBefore = time.Time{}
 		s.aof = outcome{savedAt: time.Now(), forClient: a.request != nil && a.request.forClient}
 		if a.snapshot {
 			s.snapshot = s.aof
 			s.outdated = false
-			s.o.Logger.Info("DB saved on disk", "lsn", a.at.LSN, "took", took) // the words of Redis
 		}
 	case ctx.Err() == nil:
 		s.aof.err = fmt.Errorf("the last save has failed, so the files of Redis have old data: %w", a.err)
@@ -133,6 +167,9 @@ func (s *Saver) save(ctx context.Context) {
 			s.snapshot.err = s.aof.err
 		}
 		s.notBefore = s.notBefore.Add(retryDelay)
+	}
+	if a.snapshot && a.err == nil {
+		s.o.Logger.Info("DB saved on disk", "lsn", a.at.LSN, "took", took) // the words of Redis
 	}
 	s.setAlarm(cmp.Or(s.aof.err, s.snapshot.err))
 	s.recordResult(a)
@@ -144,6 +181,7 @@ func (s *Saver) begin(now time.Time) attempt {
 	defer s.mu.Unlock()
 	a := attempt{request: s.mu.next, aof: s.mu.status.AppendOnly}
 	a.snapshot = due || a.request.wantsSnapshot() || !a.aof
+	a.current = a.request != nil || s.mu.copyWaits || s.outdated
 	s.mu.next = nil
 	s.mu.running = true
 	if a.snapshot {
@@ -156,17 +194,28 @@ func (s *Saver) writeFiles(ctx context.Context, a attempt) (at wal.Position, err
 	if err := s.o.Files.SetAppendOnly(a.aof); err != nil {
 		return at, err
 	}
-	save := s.o.Files.SaveAOF
-	if a.snapshot {
-		save = s.o.Files.Save
+	plan := redisdir.Plan{Snapshot: a.snapshot, AOF: a.aof && s.cursor == nil}
+	if plan.AOF {
+		if s.cursor, err = s.o.Pin(); err != nil {
+			return at, err
+		}
+		if s.cursor != nil && a.current && !s.cursor.IsCurrent() {
+			s.dropCursor(errors.New("a client needs the writes of the active"))
+		}
+		plan.Continued = s.cursor != nil
 	}
-	err = save(func(w io.Writer) (wal.LSN, error) {
+	err = s.o.Files.Save(plan, func(w io.Writer) (wal.LSN, error) {
 		s.mu.Lock()
 		s.mu.scanning = true
 		s.mu.Unlock()
 		defer s.recordProgress()
+		export := s.o.Export
 		at = s.o.Applied()
-		return at.LSN, s.o.Export(ctx, progressWriter{s, w})
+		if s.cursor != nil {
+			export = s.cursor.Export
+			at = s.cursor.Position()
+		}
+		return at.LSN, export(ctx, progressWriter{s, w})
 	})
 	return at, err
 }

@@ -17,8 +17,9 @@ import (
 
 // Files is implemented by [redisdir.Files].
 type Files interface {
-	Save(export func(io.Writer) (wal.LSN, error)) error
-	SaveAOF(export func(io.Writer) (wal.LSN, error)) error
+	Save(p redisdir.Plan, export func(io.Writer) (wal.LSN, error)) error
+	Append(write func(io.Writer) error, lsn wal.LSN) error
+	Room() redisdir.Room
 	Check(exports []redisdir.Export) error
 	Saved() redisdir.Saved
 	SetAppendOnly(on bool) error
@@ -32,7 +33,9 @@ type Options struct {
 	Schedule   Schedule
 	AppendOnly bool // a save also writes the AOF
 	// Export writes an RDB file with all acknowledged writes, or fails.
-	Export  func(context.Context, io.Writer) error
+	Export func(context.Context, io.Writer) error
+	// Pin returns the state of this node, or nil if that is too old for the files.
+	Pin     func() (Cursor, error)
 	Applied func() wal.Position
 	Alarm   func(text string) // "" clears it
 	Logger  *slog.Logger
@@ -65,6 +68,10 @@ type Saver struct {
 	notBefore     time.Time // for a scheduled save
 	alarm         string
 	outdated      bool // see [redisdir.Saved]
+
+	cursor          Cursor // nil unless appends can continue the AOF
+	appendNotBefore time.Time
+	rewriteTook     time.Duration // 0 until the first since the start
 
 	mu struct {
 		sync.Mutex
@@ -149,7 +156,7 @@ func (s *Saver) Status() Status {
 	defer s.mu.Unlock()
 	status := s.mu.status
 	applied := s.o.Applied()
-	if saved := s.mu.saved; saved != applied { // a rewind changes the data too, even at the same LSN
+	if saved := s.mu.saved; saved != applied { // a rewind is a change, even at the same LSN
 		status.Changes = uint64(max(1, max(applied.LSN, saved.LSN)-min(applied.LSN, saved.LSN)))
 	}
 	status.InProgress = s.mu.next.wantsSnapshot() || !status.Began.IsZero()

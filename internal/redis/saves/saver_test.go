@@ -22,6 +22,7 @@ type node struct {
 	aof, epoch               atomic.Uint64
 	applied, saved, attempts atomic.Uint64
 	full, alarmed            atomic.Bool
+	appends
 }
 
 type files struct{ n *node }
@@ -31,21 +32,19 @@ func (files) SetAppendOnly(bool) error      { return nil }
 func (files) Stamp() error                  { return nil }
 func (files) Saved() redisdir.Saved         { return redisdir.Saved{Complete: true} }
 
-func (f files) Save(export func(io.Writer) (wal.LSN, error)) error {
-	err := f.SaveAOF(export)
-	if err == nil {
-		f.n.saved.Store(f.n.aof.Load())
-	}
-	return err
-}
-
-func (f files) SaveAOF(export func(io.Writer) (wal.LSN, error)) error {
+func (f files) Save(p redisdir.Plan, export func(io.Writer) (wal.LSN, error)) error {
 	f.n.attempts.Add(1)
 	lsn, _ := export(io.Discard)
 	if f.n.full.Load() {
 		return errors.New("full")
 	}
-	f.n.aof.Store(uint64(lsn))
+	if p.AOF {
+		f.n.rewrites.Add(1)
+		f.n.aof.Store(uint64(lsn))
+	}
+	if p.Snapshot {
+		f.n.saved.Store(uint64(lsn))
+	}
 	return nil
 }
 
@@ -53,6 +52,7 @@ func withNode(t *testing.T, s Schedule, takes time.Duration, test func(*testing.
 	synctest.Test(t, func(t *testing.T) {
 		n := new(node)
 		n.Saver = New(Options{
+			Pin:   n.pin,
 			Files: files{n}, Schedule: s, Logger: slog.New(slog.DiscardHandler),
 			Applied: func() wal.Position {
 				return wal.Position{Epoch: wal.Epoch(n.epoch.Load()), LSN: wal.LSN(n.applied.Load())}

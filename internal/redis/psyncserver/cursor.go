@@ -1,0 +1,93 @@
+package psyncserver
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"io"
+
+	"repld/internal/redis/rdb"
+	"repld/wal"
+)
+
+// Cursor is the state that an append-only file (AOF) holds. It gives that file the deltas of a
+// replica. It is not safe for concurrent use.
+type Cursor struct {
+	log     *wal.Log
+	state   pinnedState
+	readTo  wal.Position
+	touched *changeSet // between state and readTo
+}
+
+// maxCursorBytes limits the names of the changes that a [Cursor] holds in memory.
+const maxCursorBytes = 64 << 20
+
+// NewCursor pins v, which must ignore expiry, as must the base of the file: a delta assumes all
+// keys that have not been deleted. It closes v if it fails.
+func NewCursor(log *wal.Log, v View) (*Cursor, error) {
+	state, err := pinView(v)
+	if err != nil {
+		return nil, err
+	}
+	return &Cursor{log: log, state: state, readTo: state.at, touched: newChangeSet()}, nil
+}
+
+// View returns the pinned state. It is valid until [Cursor.Advance].
+func (c *Cursor) View() View { return c.state.View }
+
+// Position returns that of [Cursor.View].
+func (c *Cursor) Position() wal.Position { return c.state.at }
+
+// Close releases the state.
+func (c *Cursor) Close() error { return c.state.Close() }
+
+// ReadLog reads the log up to a position, before it can be trimmed. It fails if the log does not
+// continue the state, or if a new base is cheaper than the delta: after FLUSHALL, or more than
+// limit bytes of records. After any error, the cursor can only be closed.
+func (c *Cursor) ReadLog(to wal.Position, limit int64) error {
+	t := c.touched
+	t.maxBytes = maxCursorBytes
+	t.maxLogBytes = max(limit, 1)
+	if err := t.addFromLog(c.log, c.readTo, to); err != nil {
+		return err
+	}
+	c.readTo = to
+	if t.flushedAll {
+		return errors.New("all keys were deleted")
+	}
+	return nil
+}
+
+// Advance pins v, which it takes over, and calls use with a function that writes the delta up to
+// there. That gives the same bytes at each call, and fails if they need a newer Redis than version.
+// Nothing makes them atomic. limit is that of [Cursor.ReadLog].
+func (c *Cursor) Advance(
+	v View, limit int64, version rdb.Version, use func(write func(io.Writer) error) error,
+) error {
+	next, err := pinView(v)
+	if err != nil {
+		return err
+	}
+	was := c.state
+	defer was.Close()
+	c.state = next
+	if err := c.ReadLog(next.at, limit); err != nil {
+		return fmt.Errorf("%w: %w", ErrNoDelta, err)
+	}
+	touched := c.touched
+	c.touched = newChangeSet()
+	return use(func(w io.Writer) error {
+		out := newCommandWriter(bufio.NewWriterSize(w, chunkBytes))
+		out.toFile = true
+		if err := sendDelta(out, was, next, touched); err != nil {
+			return err
+		}
+		if out.needs > version {
+			return fmt.Errorf("%w: the changes need a newer Redis than the base", ErrNoDelta)
+		}
+		return out.w.Flush()
+	})
+}
+
+// ErrNoDelta means that the file of a [Cursor] needs a new base.
+var ErrNoDelta = errors.New("there is no delta")

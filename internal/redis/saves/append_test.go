@@ -1,0 +1,153 @@
+package saves
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"repld/internal/redis/redisdir"
+	"repld/wal"
+)
+
+// appends is the part of a node that gives it cursors. Each record takes one byte of room.
+type appends struct {
+	room            atomic.Int64 // 0: the node has no cursors
+	passTakes       atomic.Int64 // nanoseconds
+	standby         atomic.Bool
+	rewrites        atomic.Int64
+	currentlyPinned atomic.Int64
+}
+
+func (f files) Room() redisdir.Room { return redisdir.Room{Bytes: f.n.room.Load()} }
+
+func (f files) Append(write func(io.Writer) error, lsn wal.LSN) error {
+	if f.n.full.Load() {
+		return errors.New("full")
+	}
+	err := write(io.Discard)
+	f.n.aof.Store(uint64(lsn))
+	return err
+}
+
+type cursor struct {
+	n  *node
+	at wal.Position
+}
+
+func (n *node) pin() (Cursor, error) {
+	if n.room.Load() == 0 {
+		return nil, nil
+	}
+	n.currentlyPinned.Add(1)
+	return &cursor{n, n.o.Applied()}, nil
+}
+
+func (c *cursor) Position() wal.Position { return c.at }
+func (c *cursor) IsCurrent() bool        { return !c.n.standby.Load() }
+func (c *cursor) Close()                 { c.n.currentlyPinned.Add(-1) }
+
+func (c *cursor) Export(ctx context.Context, w io.Writer) error { return c.n.o.Export(ctx, w) }
+
+func (c *cursor) Poll(room int64) error {
+	if int64(c.n.o.Applied().LSN-c.at.LSN) > room {
+		return redisdir.ErrRewrite
+	}
+	return nil
+}
+
+func (c *cursor) Advance(_ context.Context, _ redisdir.Room, use func(func(io.Writer) error) error) error {
+	c.at = c.n.o.Applied()
+	return use(func(io.Writer) error {
+		time.Sleep(time.Duration(c.n.passTakes.Load()))
+		return nil
+	})
+}
+
+// withAOF runs test after the first rewrite, which takes 2 s.
+func withAOF(t *testing.T, s Schedule, test func(*testing.T, *node)) {
+	withNode(t, s, 2*time.Second, func(t *testing.T, n *node) {
+		n.room.Store(1000)
+		n.SetAppendOnly(true)
+		n.awaitRewrite()
+		test(t, n)
+		if _ = n.stop(); n.currentlyPinned.Load() != 0 {
+			t.Errorf("%d states stay pinned", n.currentlyPinned.Load())
+		}
+	})
+}
+
+func (n *node) require(t *testing.T, rewrites int64, lag uint64) {
+	t.Helper()
+	if got := n.applied.Load() - n.aof.Load(); n.rewrites.Load() != rewrites || got > lag {
+		t.Errorf("%d rewrites, and the AOF lacks %d writes", n.rewrites.Load(), got)
+	}
+}
+
+func TestSteadyWritesAndScheduledSnapshotsCauseNoRewrite(t *testing.T) {
+	withAOF(t, DefaultSchedule(), func(t *testing.T, n *node) {
+		for range 1800 {
+			n.writeFor(time.Second)
+			n.require(t, 1, 13)
+		}
+		if saves := n.Status().Saves; saves != 1+5 {
+			t.Errorf("%d snapshots", saves)
+		}
+	})
+}
+
+func TestRewriteReplacesAppend(t *testing.T) {
+	for name, cause := range map[string]func(*node){
+		"many changes": func(n *node) { n.applied.Add(1001) },
+		"a request":    func(n *node) { n.Start() },
+		"a slow append": func(n *node) {
+			n.passTakes.Store(int64(3 * time.Second))
+			n.writeFor(15 * time.Second)
+			n.passTakes.Store(0)
+		},
+		"a failed append": func(n *node) {
+			n.full.Store(true)
+			for !n.alarmed.Load() {
+				n.writeFor(time.Second)
+			}
+			n.full.Store(false)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAOF(t, nil, func(t *testing.T, n *node) {
+				cause(n)
+				n.writeFor(5 * time.Minute)
+				if n.require(t, 2, 11); n.alarmed.Load() || n.Status().AOFFailed {
+					t.Error("the alarm stays")
+				}
+			})
+		})
+	}
+}
+
+// R33
+func TestStandbyAnswersRequestWithStateOfActive(t *testing.T) {
+	withAOF(t, nil, func(t *testing.T, n *node) {
+		n.standby.Store(true)
+		if err := n.Save(t.Context()); err != nil || n.currentlyPinned.Load() != 0 {
+			t.Errorf("the save has the standby's own state: %v", err)
+		}
+		n.writeFor(5 * time.Minute)
+		n.require(t, 3, 11)
+	})
+}
+
+func TestAppendsWaitForCopy(t *testing.T) {
+	withAOF(t, nil, func(t *testing.T, n *node) {
+		n.SetCopying(true)
+		n.awaitRewrite()
+		if n.writeFor(10 * time.Minute); n.aof.Load() != 0 {
+			t.Error("the AOF changes during a copy")
+		}
+		n.SetCopying(false)
+		time.Sleep(aofInterval)
+		n.require(t, 2, 0)
+	})
+}
