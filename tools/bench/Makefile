@@ -111,7 +111,7 @@ bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collec
 bin/others/%:
 	micromamba create -q -y -p $(CURDIR)/$@ -c conda-forge $(subst @,=,$*)
 
-.PHONY: bench-newer bench-large bench-large-values bench-large-load bench-large-operate
+.PHONY: bench-newer bench-large bench-large-values bench-large-load bench-large-operate bench-sustained
 bench-newer: bench-tool $(NEWER) ## cached SET and GET, compared with Redis 8 and Valkey 9, which micromamba installs
 	$(BENCHRUN) -systems repld,redis8,valkey9,repld1,redis8-1,valkey9-1 -rows set:64,get:64 -together -rounds 12 -seconds 0.4 -keys 100000 $(BENCH)
 
@@ -123,6 +123,9 @@ bench-large: bench-tool $(KVROCKS) ## 5 M keys and 40 MiB of cache, compared wit
 
 bench-large-values: bench-tool $(KVROCKS)
 	$(BENCHRUN) -large compare -systems repld,kvrocks -keys 750000 -value 2048 -seconds 8 $(BENCH)
+
+bench-sustained: bench-tool $(KVROCKS) ## writes to 1 GB with their compactions: rate, processor time and bytes written, compared with Kvrocks
+	$(BENCHRUN) -large sustained -systems repld,kvrocks -keys 1000000 -value 1000 -cache 64 $(BENCH)
 
 bench-large-load: bench-tool
 	$(BENCHRUN) -large load -keys 10000000 -value 200 -cache 160 $(BENCH)

@@ -99,3 +99,15 @@ func TestQueueRowsFinishTheirJobs(t *testing.T) {
 		t.Errorf("%q keys are left, %v", left, err)
 	}
 }
+
+func TestWritePhasesLoadEachKeyOnce(t *testing.T) {
+	run, o := startServer(t), options{keys: 100, value: 1000}
+	for _, p := range writePhases {
+		if waits, err := p.run(t.Context(), o, run.socket, o.keys); err != nil || len(waits) != 7 {
+			t.Fatalf("%s: %d commands, %v", p.name, len(waits), err)
+		}
+		if keys, err := sendInline(run.socket, "DBSIZE"); err != nil || keys != ":100\r\n" {
+			t.Errorf("%s: %q keys, %v", p.name, keys, err)
+		}
+	}
+}

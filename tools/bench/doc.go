@@ -25,6 +25,7 @@
 //	bench -jobs 5000        job queues: jobs per second from enqueue to completion
 //	bench -verify           effect of a consistency check on clients
 //	bench -large compare    more data than the cache holds, compared with Kvrocks
+//	bench -large sustained  writes to such data with their compactions, at full speed and paced
 //	bench -large load       load rate of three data nodes as the data grows
 //	bench -large operate    rates, failover, restart, seeding, backup and verify with large data
 //	bench -aging all        queues, sessions and a cache for 20 minutes, and trims of 1 M elements

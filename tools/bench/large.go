@@ -29,9 +29,10 @@ type largeRow struct {
 func largeRun(ctx context.Context, o options) error {
 	measure := map[string]func(*largeReport, context.Context, options) error{
 		"compare": (*largeReport).compare, "load": (*largeReport).loadCluster, "operate": (*largeReport).operateCluster,
+		"sustained": (*largeReport).sustain,
 	}[o.large]
 	if measure == nil {
-		return fmt.Errorf("-large: %q is not compare, load or operate", o.large)
+		return fmt.Errorf("-large: %q is not compare, sustained, load or operate", o.large)
 	}
 	r := &largeReport{Title: fmt.Sprintf("%s: %d keys of %d bytes, cache %d MiB", o.large, o.keys, o.value, o.cacheMiB), Machine: machineFacts(o)}
 	err := measure(r, ctx, o)

@@ -76,15 +76,25 @@ func (s *singleServer) restart(ctx context.Context, o options, signal syscall.Si
 	return poll(ctx, &s.deployment, writable(s.socket))
 }
 
-// compare measures one node of each system, one after the other.
 func (r *largeReport) compare(ctx context.Context, o options) error {
+	return r.eachServer(ctx, o, r.measureServer)
+}
+
+func (r *largeReport) sustain(ctx context.Context, o options) error {
+	return r.eachServer(ctx, o, r.measureSustained)
+}
+
+// eachServer measures one node of each system, one after the other.
+func (r *largeReport) eachServer(
+	ctx context.Context, o options, measure func(context.Context, options, *singleServer) error,
+) error {
 	for _, id := range o.systems {
 		s, err := newSingleServer(o, id)
 		if err != nil {
 			return err
 		}
 		r.Systems = append(r.Systems, id)
-		err = r.measureServer(ctx, o, s)
+		err = measure(ctx, o, s)
 		if s.stop(); err != nil {
 			return fmt.Errorf("%s: %w", id, err)
 		}

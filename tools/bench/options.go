@@ -117,8 +117,8 @@ func parse(args []string) (options, error) {
 			"does")
 	flags.BoolVar(&o.report, "report", false, "print the JSON result files given as arguments as Markdown")
 	flags.StringVar(&o.large, "large", "",
-		"measure more data than the cache holds: compare (-systems repld,kvrocks), load (three data nodes) or "+
-			"operate (failover, seeding, backup, verify)")
+		"measure more data than the cache holds: compare or sustained (-systems repld,kvrocks), load "+
+			"(three data nodes) or operate (failover, seeding, backup, verify)")
 	flags.BoolVar(&o.queues, "queues", false,
 		"measure the processor time of jobs, sessions and locks, with -jobs (10000) of each per round")
 	flags.BoolVar(&o.waits, "waits", false,
