@@ -182,6 +182,9 @@ func (s *Store) commit(g *applyBatch) error {
 		g.n -= dropped
 	}
 	ops := s.apply.buf[layout.BatchHeader:]
+	if g.deletes > 0 {
+		s.waste.RecordDeletes(layout.DeletedKeys(ops))
+	}
 	places := s.mapping.Load()
 	if g.mapping != nil {
 		s.mapping.Store(nil) // block readers, which would otherwise search the wrong keyspace

@@ -3,10 +3,13 @@ package kv
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/kv/tables"
 )
 
 // fatalSyncFS makes a failed directory sync fatal for the state, like a failed MANIFEST write
@@ -14,13 +17,14 @@ import (
 // When Pebble moves the MANIFEST marker, that panic is on a background goroutine and ends the
 // process without a useful message.
 //
-// fatalSyncFS also paces compactions and aborts them when the state closes, and detects when a
-// checkpoint is copied instead of hard-linked.
+// fatalSyncFS also buffers the files of flushes and compactions, paces compactions and aborts them
+// when the state closes, and detects when a checkpoint is copied instead of hard-linked.
 type fatalSyncFS struct {
-	vfs.FS        // with disk health checks
-	disk   vfs.FS // without disk health checks
-	h      *health
-	pause  func(worked time.Duration) (time.Duration, bool) // see compactions.Pacer; may be nil
+	vfs.FS         // with disk health checks
+	disk    vfs.FS // without disk health checks
+	h       *health
+	buffers *tables.Buffers
+	pause   func(worked time.Duration) (time.Duration, bool) // see compactions.Pacer; may be nil
 }
 
 // OpenDir implements vfs.FS.
@@ -40,14 +44,26 @@ func (f fatalSyncFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 		fs = f.disk // a failed Open leaves these files open, which would leak their health checks
 	}
 	file, err := fs.Create(name, category)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case category == "pebble-compaction":
-		file = countingFile{file, f.h}
-		return &compactionFile{File: file, h: f.h, pause: f.pause, resumed: time.Now()}, nil
 	}
-	return countingFile{file, f.h}, nil
+	file = countingFile{file, f.h}
+	if IsTable(name) {
+		file = f.buffers.Writer(file)
+	}
+	if category == "pebble-compaction" {
+		file = &compactionFile{File: file, h: f.h, pause: f.pause, resumed: time.Now()}
+	}
+	return file, nil
+}
+
+// Open implements vfs.FS. A compaction opens its tables for sequential reads.
+func (f fatalSyncFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
+	file, err := f.FS.Open(name, options...)
+	if err == nil && IsTable(name) && slices.Contains(options, vfs.SequentialReadsOption) {
+		file = f.buffers.Reader(file)
+	}
+	return file, err
 }
 
 // Link implements vfs.FS.

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,8 +20,13 @@ func TestSlowFlushThatAdvancesIsNoStall(t *testing.T) {
 			}
 			return nil
 		})
+		frames := &frameBuilder{t: t}
 		s := openTest(t, Options{FS: errorfs.Wrap(vfs.NewMem(), slow), StallLimit: limit})
-		write(t, s, &frameBuilder{t: t}, setKeys(5000, 100))
+		value := make([]byte, 64<<10)
+		_, _ = rand.NewChaCha8([32]byte{}).Read(value) // never fails
+		for i := range 16 {                            // several buffers
+			write(t, s, frames, func(x *Txn) error { return x.Set([]byte{byte(i)}, value, 0) })
+		}
 		began := time.Now()
 		if err := s.Flush(); err != nil || time.Since(began) <= limit {
 			t.Errorf("after %v: %v", time.Since(began), err)

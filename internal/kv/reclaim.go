@@ -10,6 +10,7 @@ import (
 
 	"repld/internal/kv/compactions"
 	"repld/internal/kv/layout"
+	"repld/internal/kv/tables"
 )
 
 // recordRead counts a read of Pebble with the given cost per sublevel.
@@ -43,9 +44,8 @@ func (s *Store) recordSkipped(rows rowRange, n int) {
 	s.waste.RecordSkipped(area, compactions.Range{From: rows.from, To: rows.to}, n)
 }
 
-// recordDeletions charges the deletions of a commit.
+// recordDeletions charges the range deletions of a commit.
 func (s *Store) recordDeletions(g *applyBatch) {
-	s.waste.RecordDeletes(g.deletes)
 	for _, id := range g.swept {
 		s.waste.RecordRangeDelete(compactions.Range{From: layout.AppendRowKey(nil, id, nil), To: layout.AppendRowKey(nil, id+1, nil)})
 	}
@@ -62,13 +62,16 @@ func (s *Store) Reclaim(ctx context.Context) error {
 		return nil // the caller of Close, or OnFatal, reports the reason
 	}
 	defer s.release()
-	round, ok := s.waste.BeginRound(s.Sublevels(), func(r compactions.Range) int64 {
-		n, _ := engineOf(s).db.EstimateDiskUsage(r.From, r.To) // listTables reports a lasting error
-		return int64(n)
+	round, ok := s.waste.BeginRound(s.Sublevels(), compactions.Sizes{
+		Range: func(r compactions.Range) int64 {
+			n, _ := engineOf(s).db.EstimateDiskUsage(r.From, r.To) // listTables reports a lasting error
+			return int64(n)
+		},
+		MeanRow: func(rows [][]byte) int64 { return engineOf(s).tables.MeanDeletedBytes(ctx, rows, false) },
 	})
 	for ok && ctx.Err() == nil {
-		tables, err := s.listTables()
-		if err != nil {
+		tables, err := s.weighTables(ctx)
+		if err != nil || ctx.Err() != nil {
 			return err
 		}
 		switch step := round.Next(tables); {
@@ -87,6 +90,36 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	return nil
 }
 
+// weighTables is like listTables, and also sets PointDeletedBytes. That changes little while a
+// table exists, so it is computed once.
+func (s *Store) weighTables(ctx context.Context) ([]compactions.Table, error) {
+	list, err := s.listTables()
+	if err == nil && slices.ContainsFunc(list, s.lacksWeight) {
+		err = s.refreshTables() // the reader must know the tombstones
+	}
+	if err != nil {
+		return nil, err
+	}
+	weights := map[uint64]int64{}
+	for i := range list {
+		t := &list[i]
+		if t.PointDeletedBytes = s.deletedBytes[t.Number]; s.lacksWeight(*t) {
+			sample := tables.SampledDeletions(t.Properties)
+			t.PointDeletedBytes = t.Tombstones * engineOf(s).tables.MeanDeletedBytes(ctx, sample, true)
+		}
+		weights[t.Number] = t.PointDeletedBytes
+	}
+	if ctx.Err() == nil { // otherwise they are incomplete
+		s.deletedBytes = weights
+	}
+	return list, nil
+}
+
+func (s *Store) lacksWeight(t compactions.Table) bool {
+	_, known := s.deletedBytes[t.Number]
+	return !known && t.Tombstones > 0
+}
+
 // listTables opens all tables.
 func (s *Store) listTables() (list []compactions.Table, err error) {
 	levels, err := engineOf(s).db.SSTables(pebble.WithProperties())
@@ -99,6 +132,7 @@ func (s *Store) listTables() (list []compactions.Table, err error) {
 				Range: compactions.Range{From: t.Smallest.UserKey, To: append(bytes.Clone(t.Largest.UserKey), 0)},
 				Level: level, Bottom: level == len(levels)-1, Bytes: int64(t.Size), Rows: int64(t.Properties.NumEntries),
 				Tombstones: int64(t.Properties.NumPointDeletions()), RangeDeletedBytes: int64(t.TableStats.RangeDeletionsBytesEstimate),
+				Number: uint64(t.FileNum), Properties: t.Properties.UserProperties,
 			})
 		}
 	}

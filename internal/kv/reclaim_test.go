@@ -60,6 +60,76 @@ func TestReclaimDeletedKeys(t *testing.T) {
 	}
 }
 
+// Rule: R27. Deletions count by their bytes, before and after a flush.
+func TestReclaimWeighsDeletedRows(t *testing.T) {
+	const small, large = 10_000, 24
+	for name, c := range map[string]struct {
+		suffix string
+		flush  bool
+		left   float64
+	}{
+		"large": {"small:large", false, 0}, "large and flushed": {"small:large", true, 0},
+		"small in the same block": {"small", true, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := openTest(t, Options{})
+			w := &directWriter{frameBuilder{t: t}, s, s.NewEvaluator()}
+			w.do(func(x *Txn) (err error) {
+				for i := 0; i < small && err == nil; i++ {
+					err = x.Set(fmt.Append(nil, i, "small"), nil, 0)
+				}
+				return err
+			})
+			noise, value := rand.NewChaCha8([32]byte{}), make([]byte, 300<<10)
+			for i := range large {
+				_, _ = noise.Read(value) // never fails
+				w.do(func(x *Txn) error { return x.Set(fmt.Append(nil, i, "small:large"), value, 0) })
+			}
+			if err := errors.Join(s.CompactAll(t.Context(), 1<<30, nil), s.refreshTables()); err != nil {
+				t.Fatal(err)
+			}
+			w.do(func(x *Txn) (err error) {
+				for i := 0; i < large && err == nil; i++ {
+					_, err = x.Delete(fmt.Append(nil, i, c.suffix))
+				}
+				return err
+			})
+			if c.flush {
+				flushed(t, s)
+			}
+			before := s.Metrics().TableBytes
+			reclaim(t, s)
+			after := s.Metrics().TableBytes
+			if left := float64(after) / float64(before); left > c.left+0.02 || c.left == 1 && after != before {
+				t.Errorf("%d of %d bytes are left", after, before)
+			}
+		})
+	}
+}
+
+// Rule: R27. The former value of a key counts for one flush, however often the key is deleted.
+func TestRepeatedDeletionsCauseOneFlush(t *testing.T) {
+	s := openTest(t, Options{})
+	w := &directWriter{frameBuilder{t: t}, s, s.NewEvaluator()}
+	value := make([]byte, 100<<10)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // never fails
+	w.do(func(x *Txn) error { return x.Set([]byte("0"), value, 0) })
+	flushed(t, s)
+	for range 4 {
+		for range 100 {
+			w.do(deleteEvery(1, 1))
+			w.do(func(x *Txn) error { return x.Set([]byte("0"), nil, 0) })
+		}
+		if err := s.refreshTables(); err != nil {
+			t.Fatal(err)
+		}
+		reclaim(t, s)
+	}
+	if flushes := s.Metrics().Flushes; flushes > 2 {
+		t.Errorf("%d flushes", flushes)
+	}
+}
+
 func deleteEvery(step, keys int) func(*Txn) error {
 	return func(x *Txn) (err error) {
 		for i := 0; i < keys && err == nil; i += step {

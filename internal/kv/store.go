@@ -17,6 +17,7 @@ import (
 	"repld/internal/kv/emptyranges"
 	"repld/internal/kv/layout"
 	"repld/internal/kv/nowait"
+	"repld/internal/kv/tables"
 	"repld/wal"
 )
 
@@ -73,6 +74,7 @@ type Store struct {
 	buffer       *writeBuffer
 	empty        *emptyranges.Cache
 	waste        compactions.Waste
+	deletedBytes map[uint64]int64 // by table; belongs to Reclaim
 	pacer        compactions.Pacer
 	boundaries   compactions.Boundaries
 	skippedRows  atomic.Uint64 // see Metrics
@@ -249,9 +251,10 @@ func openPebble(s *Store) (*pebble.DB, error) {
 	// Pebble reports the end of a compaction before it lists the new tables.
 	p.EventListener.TableDeleted = func(pebble.TableDeleteInfo) { e.tables.wantRefresh() }
 	// An ingestion compares file systems, which panics for a struct with a function.
-	p.FS = &fatalSyncFS{FS: e.files, disk: o.FS, h: h, pause: func(worked time.Duration) (time.Duration, bool) {
-		return s.pacer.Pause(worked, s.Sublevels)
-	}}
+	p.FS = &fatalSyncFS{
+		FS: e.files, disk: o.FS, h: h, buffers: tables.NewBuffers(o.MemTableBytes),
+		pause: func(worked time.Duration) (time.Duration, bool) { return s.pacer.Pause(worked, s.Sublevels) },
+	}
 	go func() {
 		db, err := pebble.Open(o.Dir, p)
 		done <- opened{db, err}

@@ -33,8 +33,9 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		// The active delays writes instead. Stopping them would look like a failed disk
 		// (StallLimit).
 		L0StopWritesThreshold: 1000,
-		LBaseMaxBytes:         1 << 30,
-		MaxOpenFiles:          o.OpenFiles,
+		// A compaction of L0 rewrites this much to merge about half of it.
+		LBaseMaxBytes: compactions.Sublevels * o.MemTableBytes,
+		MaxOpenFiles:  o.OpenFiles,
 		// Large tables in the lower levels let all tables stay open.
 		TargetFileSizes: [...]int64{2 << 20, 8 << 20, 32 << 20, 128 << 20, 256 << 20, 256 << 20, 256 << 20},
 	}
@@ -45,7 +46,8 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 	}
 	p.Levels[0].IndexBlockSize = 64 << 10             // one index block per table
 	p.Levels[0].FilterPolicy = bloom.FilterPolicy(16) // a read asks one filter for each sublevel
-	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors, tables.NewCollectionsCollector)
+	p.BlockPropertyCollectors = append(p.BlockPropertyCollectors,
+		tables.NewCollectionsCollector, tables.NewDeletionsCollector)
 	// By default a long scan reopens its table, which would bypass package nowait.
 	p.Local.ReadaheadConfig = objstorageprovider.NewReadaheadConfig()
 	p.Local.ReadaheadConfig.Set(objstorageprovider.FadviseSequential, objstorageprovider.SysReadahead)

@@ -3,6 +3,7 @@ package compactions
 import (
 	"bytes"
 	"cmp"
+	"iter"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -66,12 +67,15 @@ func (r Range) Union(o Range) Range {
 // Table describes one of Pebble's tables.
 type Table struct {
 	Range
+	Number            uint64            // of its file
+	Properties        map[string]string // that collectors have added
 	Level             int
 	Bottom            bool // it is in the last level
 	Bytes             int64
 	Rows              int64 // including the tombstones
 	Tombstones        int64
 	RangeDeletedBytes int64 // in lower levels
+	PointDeletedBytes int64 // likewise, by a [Sample] of the tombstones; 0 if unknown
 }
 
 // Waste records what deleted rows and sublevels cost. Its Record methods are cheap, and safe for
@@ -79,13 +83,14 @@ type Table struct {
 type Waste struct {
 	reads    striped.Counter // since the last round, in point reads
 	written  atomic.Int64    // bytes since the last round
-	deletes  atomic.Int64    // point deletions since the last flush
 	upToDate atomic.Bool     // only reads have happened since the last round
 
 	mu struct {
 		sync.Mutex
 		skipped      map[string]*skippedRange // by area
 		rangeDeletes []Range
+		deletes      int64  // point deletions since the last flush
+		deleted      Sample // of those
 	}
 
 	// The following fields belong to the goroutine that runs the rounds.
@@ -106,15 +111,22 @@ func (w *Waste) RecordRead(cost int64) { w.reads.Add(uint64(cost)) }
 func (w *Waste) RecordWrite(bytes int) { w.written.Add(int64(bytes)) }
 
 // RecordDeletes records point deletions.
-func (w *Waste) RecordDeletes(n int64) {
-	if n > 0 {
-		w.deletes.Add(n)
-		w.upToDate.Store(false)
+func (w *Waste) RecordDeletes(rows iter.Seq[[]byte]) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for row := range rows {
+		w.mu.deletes++
+		w.mu.deleted.Add(row)
 	}
+	w.upToDate.Store(false)
 }
 
 // RecordFlush records that the deletions so far are in tables, where they are counted.
-func (w *Waste) RecordFlush() { w.deletes.Store(0) }
+func (w *Waste) RecordFlush() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.deletes, w.mu.deleted = 0, Sample{}
+}
 
 // RecordTables records that the tables have changed.
 func (w *Waste) RecordTables() { w.upToDate.Store(false) }
@@ -154,6 +166,7 @@ func (w *Waste) RecordSkipped(area []byte, r Range, n int) {
 // Round is a series of flushes and compactions.
 type Round struct {
 	w       *Waste
+	sizes   Sizes
 	divisor int64
 	deleted []candidate // by range deletions
 	left    int         // steps, so that tombstones which a snapshot keeps cannot prolong the round
@@ -175,15 +188,20 @@ type Step struct {
 	Bytes   int64 // that the compaction rewrites
 }
 
-// BeginRound returns false if there cannot be anything to do. diskUsage returns the bytes that the
-// tables hold in a range. Only one round runs at a time.
-func (w *Waste) BeginRound(sublevels int, diskUsage func(Range) int64) (*Round, bool) {
+// Sizes estimates the bytes that the tables hold.
+type Sizes struct {
+	Range   func(Range) int64
+	MeanRow func(rows [][]byte) int64
+}
+
+// BeginRound returns false if there cannot be anything to do. Only one round runs at a time.
+func (w *Waste) BeginRound(sublevels int, sizes Sizes) (*Round, bool) {
 	if sublevels < w.sublevels {
 		w.searched = 0
 	}
 	reads := int64(w.reads.Reset())
 	w.sublevels, w.searched = sublevels, w.searched+time.Duration(reads*int64(max(sublevels-1, 0)))*searchTime
-	r := &Round{w: w, divisor: idleDivisor, left: 4 * maxCandidates}
+	r := &Round{w: w, sizes: sizes, divisor: idleDivisor, left: 4 * maxCandidates}
 	busy := w.written.Swap(0) >= busyBytes
 	if busy {
 		r.divisor = busyDivisor
@@ -197,7 +215,7 @@ func (w *Waste) BeginRound(sublevels int, diskUsage func(Range) int64) (*Round, 
 	w.mu.rangeDeletes = nil
 	w.mu.Unlock()
 	for _, d := range deleted {
-		r.deleted = append(r.deleted, candidate{Range: d, deadBytes: diskUsage(d), reason: "deleted range"})
+		r.deleted = append(r.deleted, candidate{Range: d, deadBytes: sizes.Range(d), reason: "deleted range"})
 	}
 	return r, true
 }
@@ -239,13 +257,21 @@ func (r *Round) Next(tables []Table) Step {
 		return step
 	}
 	// Only a flush shows where the recent deletions are. Under writes, one comes soon.
-	deletes := w.deletes.Load()
-	dead := Table{Bytes: all.Bytes, Rows: all.Rows + deletes, Tombstones: all.Tombstones + deletes}.deadBytes() - Table{Bytes: all.Bytes, Rows: all.Rows, Tombstones: all.Tombstones}.deadBytes()
-	if r.divisor == idleDivisor && dead >= max(minDeadBytes, all.Bytes/(4*idleDivisor)) {
-		w.deletes.Add(-deletes)
+	if r.divisor == idleDivisor && r.unflushedDeadBytes(all) >= max(minDeadBytes, all.Bytes/(4*idleDivisor)) {
+		w.RecordFlush()
 		return Step{Flush: true}
 	}
 	return Step{}
+}
+
+// unflushedDeadBytes estimates what the deletions since the last flush free of all tables.
+func (r *Round) unflushedDeadBytes(all Table) int64 {
+	r.w.mu.Lock()
+	deletes, sample := r.w.mu.deletes, slices.Clone(r.w.mu.deleted.Keys)
+	r.w.mu.Unlock()
+	before := Table{Bytes: all.Bytes, Rows: all.Rows, Tombstones: all.Tombstones}
+	after := Table{Bytes: all.Bytes, Rows: all.Rows + deletes, Tombstones: all.Tombstones + deletes}
+	return max(after.deadBytes()-before.deadBytes(), deletes*r.sizes.MeanRow(sample))
 }
 
 // judgeIdleSublevels returns the compaction of a piece of L0 that a load has left deep. It does not
@@ -311,22 +337,26 @@ func sum(tables []Table, r Range) (total Table) {
 			total.Rows += t.Rows
 			total.Tombstones += t.Tombstones
 			total.RangeDeletedBytes += t.RangeDeletedBytes
+			total.PointDeletedBytes += t.PointDeletedBytes
 		}
 	}
 	return total
 }
 
-// deadBytes estimates the bytes that the tombstones among the rows delete, for rows of equal size.
+// deadBytes estimates the bytes that the tombstones among the rows delete. Each counts as at least
+// a row of the mean size, because it takes space too, and slows down scans.
 func (t Table) deadBytes() int64 {
 	share := float64(t.Tombstones) / float64(max(t.Rows-t.Tombstones, 1))
-	return min(t.Bytes, int64(share*float64(t.Bytes))+t.RangeDeletedBytes)
+	return min(t.Bytes, max(int64(share*float64(t.Bytes)), t.PointDeletedBytes)+t.RangeDeletedBytes)
 }
 
 // mostDeleting returns the tables that delete the most in the tables below them.
 func mostDeleting(tables []Table) []Table {
 	all := sum(tables, Everything)
 	rowBytes := all.Bytes / max(all.Rows, 1)
-	weight := func(t Table) int64 { return t.Tombstones*max(rowBytes, 1) + t.RangeDeletedBytes }
+	weight := func(t Table) int64 {
+		return max(t.Tombstones*max(rowBytes, 1), t.PointDeletedBytes) + t.RangeDeletedBytes
+	}
 	list := slices.DeleteFunc(slices.Clone(tables), func(t Table) bool { return t.Bottom || weight(t) == 0 })
 	slices.SortFunc(list, func(a, b Table) int { return cmp.Compare(weight(b), weight(a)) })
 	return list[:min(len(list), maxCandidates)]

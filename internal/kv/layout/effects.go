@@ -137,11 +137,16 @@ func (p *parsedEffects) countOp(op Operation) {
 }
 
 // SetKeys returns the keys of the rows that valid operations set.
-func SetKeys(ops []byte) iter.Seq[[]byte] {
+func SetKeys(ops []byte) iter.Seq[[]byte] { return keysOf(ops, KindSet) }
+
+// DeletedKeys returns the keys of the rows that valid operations delete singly.
+func DeletedKeys(ops []byte) iter.Seq[[]byte] { return keysOf(ops, KindDelete) }
+
+func keysOf(ops []byte, kind byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for rest := ops; len(rest) > 0; {
 			var op Operation
-			if op, rest, _ = NextOperation(rest); op.Kind == KindSet && !yield(op.Key) {
+			if op, rest, _ = NextOperation(rest); op.Kind == kind && !yield(op.Key) {
 				return
 			}
 		}

@@ -30,9 +30,13 @@ type cursor struct {
 	blocks block.Reader
 	index  colblk.IndexIter
 
+	maxBlock uint64 // see maxBlockBytes
+
 	// The block that data is on. The path is empty if there is none.
 	dataPath   string
 	dataOffset uint64
+
+	storedBytes, dataBytes int64 // its size before and after decompression
 }
 
 // blockBuffers is the memory of a cursor. With cgo, the garbage collector does not free it.
@@ -50,6 +54,7 @@ type entry struct {
 
 func newCursor(r *Reader) *cursor {
 	c := &cursor{blockBuffers: new(blockBuffers), r: r, file: pebbleFile{files: r.o.Files}}
+	c.maxBlock = maxBlockBytes
 	c.pool.Init(3) // the last data block, and a new block in both forms
 	// A seek ends at the newest version of a row, whose value is never in a separate block.
 	c.data.InitOnce(r.schema, r.sstable.Comparer, nil)
@@ -120,7 +125,7 @@ func (c *cursor) loadData(t *table, handle block.Handle) error {
 	if c.dataOffset == handle.Offset && c.dataPath == t.path {
 		return nil
 	}
-	if handle.Length > maxBlockBytes {
+	if handle.Length > c.maxBlock {
 		return errLeftToPebble
 	}
 	data, err := c.read(t, handle, blockkind.SSTableData, func(m *block.Metadata, b []byte) error {
@@ -130,6 +135,7 @@ func (c *cursor) loadData(t *table, handle block.Handle) error {
 		return err
 	}
 	c.dataPath = ""
+	c.storedBytes, c.dataBytes = int64(handle.Length), int64(len(data.BlockData()))
 	if err := c.data.InitHandle(c.r.sstable.Comparer, data, block.NoTransforms); err != nil {
 		return err
 	}

@@ -154,13 +154,13 @@ func (f tableFile) readPartitions(ctx context.Context) (*partitions, error) {
 	return &list, nil
 }
 
-func (f tableFile) readFilter(ctx context.Context) (*[]byte, error) {
-	filter, err := f.readBlock(ctx, f.t.filterBlock, func(*block.Metadata, []byte) error { return nil })
-	return &filter, err
+func (f tableFile) readFilter(ctx context.Context) (*filter, error) {
+	stored, err := f.readBlock(ctx, f.t.filterBlock, func(*block.Metadata, []byte) error { return nil })
+	return parseFilter(stored), err
 }
 
 // buildFilter scans a table whose file has no filter.
-func (f tableFile) buildFilter(ctx context.Context) (*[]byte, error) {
+func (f tableFile) buildFilter(ctx context.Context) (*filter, error) {
 	it, err := f.NewPointIter(ctx, sstable.IterOptions{
 		Env:            f.env,
 		ReaderProvider: sstable.MakeTrivialReaderProvider(f.Reader),
@@ -173,6 +173,5 @@ func (f tableFile) buildFilter(ctx context.Context) (*[]byte, error) {
 	for kv := it.First(); kv != nil && ctx.Err() == nil; kv = it.Next() {
 		w.AddKey(kv.K.UserKey)
 	}
-	filter := bytes.Clone(w.Finish(nil))
-	return &filter, errors.Join(ctx.Err(), it.Error(), it.Close())
+	return parseFilter(bytes.Clone(w.Finish(nil))), errors.Join(ctx.Err(), it.Error(), it.Close())
 }

@@ -92,12 +92,7 @@ func (r *Reader) candidates(row []byte) (list []*table, ok bool) {
 // MayExist returns false if memory alone shows that row does not exist.
 func (r *Reader) MayExist(row []byte) bool {
 	list, ok := r.candidates(row)
-	for _, t := range list {
-		if t.mayContain(row) {
-			return true
-		}
-	}
-	return !ok
+	return !ok || askFilters(list, row).count() < len(list)
 }
 
 // Get reads a row, in the goroutine's [nowait] mode. If it is Found, the value is valid until the
@@ -107,13 +102,13 @@ func (r *Reader) Get(row []byte) (value []byte, closer io.Closer, outcome Outcom
 	if !ok {
 		return nil, nil, Unknown
 	}
-	missing := RuledOut
-	for _, t := range list {
+	missing, lacking := RuledOut, askFilters(list, row)
+	for i, t := range list {
 		if t.index == nil {
 			return nil, nil, Unknown
 		}
 		deletedBefore := t.deletedBefore(row)
-		if t.mayContain(row) {
+		if !lacking.has(i) {
 			c := r.cursors.Get().(*cursor)
 			e, found, err := c.seek(t, row)
 			if found && !e.deleted && e.seqNum >= deletedBefore {

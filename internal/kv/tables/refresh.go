@@ -63,7 +63,7 @@ func (r *Reader) fillMemory(ctx context.Context, list []*table) {
 	}
 	scanned := false
 	for _, t := range list {
-		keepIfFits(&t.filter, t.filterBytes, &room, func() *[]byte {
+		keepIfFits(&t.filter, t.filterBytes, &room, func() *filter {
 			switch {
 			case t.filterBlock.Length > 0:
 				return load(ctx, r, t, tableFile.readFilter)
@@ -73,9 +73,9 @@ func (r *Reader) fillMemory(ctx context.Context, list []*table) {
 				r.o.WantRefresh()
 				return nil
 			}
-			filter := load(ctx, r, t, tableFile.buildFilter)
-			scanned = filter != nil
-			return filter
+			built := load(ctx, r, t, tableFile.buildFilter)
+			scanned = built != nil
+			return built
 		})
 	}
 	for _, t := range list {

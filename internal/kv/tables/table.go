@@ -29,7 +29,7 @@ type table struct {
 	filterBlock block.Handle    // zero in the last level of a state that 0.4.0 has written
 
 	// These parts are nil unless they fit in memory.
-	filter     atomic.Pointer[[]byte]
+	filter     atomic.Pointer[filter]
 	partitions atomic.Pointer[partitions]
 
 	indexBytes, filterBytes, partitionBytes int64
@@ -44,11 +44,6 @@ type partitions []colblk.IndexBlockDecoder
 type rangeDeletion struct {
 	keyRange
 	seqNum pebble.SeqNum
-}
-
-func (t *table) mayContain(row []byte) bool {
-	filter := t.filter.Load()
-	return filter == nil || FilterPolicy.MayContain(pebble.TableFilter, *filter, row)
 }
 
 // deletedBefore returns the sequence number of the table's newest range deletion over row, or 0.
