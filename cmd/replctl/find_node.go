@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/base/datadir"
 	"repld/internal/base/platform"
 	"repld/internal/base/unixsocket"
 	"repld/internal/operate/admin"
@@ -22,6 +23,27 @@ const redisServerSocket = "repld/admin.sock"
 // instanceSockets also matches those of further instances in that directory.
 const instanceSockets = "repld*/admin.sock"
 
+// importInProgress matches while repld redis-server imports, and after it was killed meanwhile.
+const importInProgress = "repld*.importing/work"
+
+// redisServerTraces match what repld redis-server leaves in its directory, even when it is stopped.
+var redisServerTraces = []string{"repld/" + datadir.LockFile, "repld*.instance", "repld*.importing"}
+
+// hasAny reports whether one of the patterns matches in dir.
+func hasAny(dir string, patterns ...string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		found, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
+		return len(found) > 0
+	})
+}
+
+// isInDirectoryOfNode reports whether the working directory belongs to a node, which may be stopped
+// or starting. The user then means no other one.
+func isInDirectoryOfNode() bool {
+	return hasAny(".", redisServerTraces...) ||
+		hasAny(".", instanceSockets, config.DevDir, datadir.IdentityFile)
+}
+
 // findNode selects the installed node or else one that runs in the working directory, unless the
 // global flags name a node.
 func (a *app) findNode() {
@@ -31,9 +53,6 @@ func (a *app) findNode() {
 	switch {
 	case !a.hasNode():
 		a.findLocalSocket()
-		if !a.hasNode() && len(ownLiveSockets(instanceSockets)) == 0 {
-			a.findInstalledSocket()
-		}
 	case a.socket == "" && isOwn(filepath.Dir(redisServerSocket)):
 		// The settings of repld redis-server do not say where its directory is.
 		if c, _ := a.loadConfig(); c != nil && c.Data == "" {
@@ -42,9 +61,12 @@ func (a *app) findNode() {
 	}
 }
 
-// findInstalledSocket selects the node of a package or an image, if only one runs. That of repld's
-// package keeps running if its file is deleted.
+// findInstalledSocket selects the node of a package or an image, if only one runs and nothing
+// points to another node. That of repld's package keeps running if its file is deleted.
 func (a *app) findInstalledSocket() {
+	if a.hasNode() || isInDirectoryOfNode() {
+		return
+	}
 	isStopped := func(path string) bool { return !isLiveSocket(path) }
 	if unit := filepath.Join(a.root, "run/repld/admin.sock"); isLiveSocket(unit) {
 		a.socket = unit
@@ -115,12 +137,20 @@ const (
 	socketWait    = time.Minute
 )
 
-// awaitNodeFound gives a node that was just started in the working directory time to appear.
+// awaitNodeFound gives a node that was just started in the working directory time to appear, before
+// it looks elsewhere.
 func (a *app) awaitNodeFound(ctx context.Context) {
+	defer a.findInstalledSocket()
 	limit := directoryWait
+	if a.timeout > 0 {
+		limit = min(limit, a.timeout/2)
+	}
 	for began := time.Now(); !a.hasNode() && time.Since(began) < limit; a.findNode() {
-		if _, err := os.Stat(config.DevDir); err == nil {
+		if isInDirectoryOfNode() {
 			limit = socketWait
+		}
+		if hasAny(".", importInProgress) {
+			began = time.Now()
 		}
 		select {
 		case <-ctx.Done():
@@ -141,6 +171,10 @@ func noNodeError(configErr error) error {
 	if errors.Is(configErr, fs.ErrPermission) {
 		return usageError("this user may not read %s: run replctl with sudo, or use --socket PATH",
 			defaultConfig)
+	}
+	if hasAny(".", importInProgress) {
+		return usageError("the node in this directory has not finished importing the data of " +
+			"Redis: see its log, or run replctl wait")
 	}
 	return usageError("no node specified, and none runs in this directory: " +
 		"use --config FILE or --socket PATH, or set REPLD_ADMIN_SOCKET")

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"repld/internal/operate/admin"
 )
@@ -93,11 +95,35 @@ func TestFileOfInitForRedisServerLeadsToItsNode(t *testing.T) {
 	}
 }
 
-func TestNodeInDirectoryOfRedisIsFoundFromAnywhere(t *testing.T) {
-	a := newApp(ioStreams{})
-	a.root = string(newFakeMachine(t, "var/lib/redis/repld/admin.sock"))
-	if a.findNode(); !a.hasNode() {
-		t.Error("no node is found")
+func TestNodeInDirectoryOfRedisIsFoundOutsideThoseOfOtherNodes(t *testing.T) {
+	root := string(newFakeMachine(t, "var/lib/redis/repld/admin.sock"))
+	for entry, want := range map[string]bool{
+		"notes": true, "repld/go.mod": true,
+		"repld/LOCK": false, "repld.instance": false, "repld-b.rdb.instance": false,
+		"repld.importing": false, "repld-dev": false, "identity": false,
+	} {
+		t.Chdir(t.TempDir())
+		a := app{root: root}
+		err := os.MkdirAll(entry, 0o700)
+		if a.findInstalledSocket(); err != nil || a.hasNode() != want {
+			t.Errorf("beside %s: socket %q, %v", entry, a.socket, err)
+		}
+	}
+}
+
+func TestWaitLooksElsewhereOnlyIfNoNodeAppears(t *testing.T) {
+	root := string(newFakeMachine(t, "var/lib/redis/repld/admin.sock"))
+	t.Chdir(t.TempDir())
+	for _, appears := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			if appears {
+				time.AfterFunc(directoryWait/2, func() { _ = os.Mkdir("repld-dev", 0o700) })
+			}
+			a := app{root: root}
+			if a.awaitNodeFound(t.Context()); a.hasNode() == appears {
+				t.Errorf("a node appears: %t, socket %q", appears, a.socket)
+			}
+		})
 	}
 }
 
@@ -105,7 +131,7 @@ func TestNodeOfUnitIsFoundAfterItsFileIsDeletedOrNamesAnotherSocket(t *testing.T
 	m := newFakeMachine(t, "run/repld/admin.sock")
 	a := newApp(ioStreams{})
 	a.root = string(m)
-	if a.findNode(); !a.hasNode() {
+	if a.findInstalledSocket(); !a.hasNode() {
 		t.Error("no node is found without a file")
 	}
 	for node, found := range map[string]bool{"a": true, "b": false} {

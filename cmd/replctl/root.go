@@ -105,7 +105,8 @@ func newRoot(a *app) *cobra.Command {
 It connects to the admin socket of any node, which the help calls the local node.
 The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's configuration
 (--config, REPLD_CONFIG, or ` + defaultConfig + `). Without these, it finds a repld dev or
-repld redis-server that runs in the current directory, or the latter in /var/lib/redis or /data.
+repld redis-server that runs in the current directory. Outside the directory of any node, it also
+finds the latter in /var/lib/redis or /data.
 
 ` + exitHelp,
 		Version: buildVersion(),
@@ -118,6 +119,9 @@ repld redis-server that runs in the current directory, or the latter in /var/lib
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
 			a.parsed = true
 			a.findNode()
+			if cmd.Name() != "wait" { // see awaitNodeFound
+				a.findInstalledSocket()
+			}
 			archive.AdoptCredentials(a.config)
 			return errors.Join(rejectEmptyFlags(cmd.Flags()), a.checkGlobalFlags(), a.checkRepeatedFlags(cmd))
 		},
