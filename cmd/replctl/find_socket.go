@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -73,12 +74,42 @@ func (a *app) runningSocket(c *config.Config) string {
 	if c.Data != "" || c.Node == "" {
 		return ""
 	}
+	if !a.fileHasNames() {
+		return a.socketOfFileReader()
+	}
 	for _, path := range append(ownLiveSockets(instanceSockets), a.socketsOfInstalledRedis()...) {
 		if isSocketOf(c, path) {
 			return path
 		}
 	}
 	return ""
+}
+
+// socketOfFileReader returns the socket of the one node that was started with --config, or "". The
+// default names would match every node in place of Redis.
+func (a *app) socketOfFileReader() string {
+	sockets := ownLiveSockets(instanceSockets)
+	if !isInDirectoryOfNode() {
+		sockets = a.socketsOfInstalledRedis()
+	}
+	sockets = slices.DeleteFunc(sockets, func(path string) bool {
+		ctx, cancel := context.WithTimeout(context.Background(), locationsTimeout)
+		defer cancel()
+		node := admin.NewClient(path)
+		defer node.Close()
+		running, err := node.Settings(ctx)
+		return err != nil || !isSameFile(running.File, a.config)
+	})
+	if len(sockets) != 1 {
+		return ""
+	}
+	return sockets[0]
+}
+
+func isSameFile(path, other string) bool {
+	a, errA := os.Stat(path)
+	b, errB := os.Stat(other)
+	return errA == nil && errB == nil && os.SameFile(a, b)
 }
 
 // socketsOfInstalledRedis returns where a node in place of Redis' package or image would listen.

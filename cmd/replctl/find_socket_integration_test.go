@@ -20,6 +20,11 @@ import (
 type fakeMachine string
 
 func newFakeMachine(t *testing.T, socket string) fakeMachine {
+	return newFakeMachineOf(t, "shop", socket)
+}
+
+// newFakeMachineOf is for any cluster. The node was started with /own.yml.
+func newFakeMachineOf(t *testing.T, cluster, socket string) fakeMachine {
 	root, err := os.MkdirTemp("", "repld") // short enough for a socket
 	if err != nil {
 		t.Fatal(err)
@@ -31,8 +36,14 @@ func newFakeMachine(t *testing.T, socket string) fakeMachine {
 	if err != nil {
 		t.Fatal(made, err)
 	}
-	server := &http.Server{Handler: admin.WithLocations(http.NotFoundHandler(), func() []admin.Locations {
-		return []admin.Locations{{Cluster: "shop", Node: "a", Data: "d"}}
+	settings := admin.SettingsHandler(func() (admin.Settings, error) {
+		return admin.Settings{
+			Cluster: cluster, Node: "a", File: filepath.Join(root, "own.yml"),
+			YAML: "{cluster: " + cluster + ", node: a, data: /d, archive: {url: 'file:///used'}}",
+		}, nil
+	})
+	server := &http.Server{Handler: admin.WithLocations(settings, func() []admin.Locations {
+		return []admin.Locations{{Cluster: cluster, Node: "a", Data: "d"}}
 	})}
 	go func() { _ = server.Serve(l) }()
 	t.Cleanup(func() { _ = server.Close() })
@@ -140,6 +151,21 @@ func TestNodeOfUnitIsFoundAfterItsFileIsDeletedOrNamesAnotherSocket(t *testing.T
 		a.config = filepath.Join(a.root, "etc/repld/repld.yml")
 		if socket, err := a.adminSocket(); err != nil || (socket == a.unitSocket()) != found {
 			t.Errorf("node %s: %s, %v", node, socket, err)
+		}
+	}
+}
+
+func TestFileWithoutNamesLeadsOnlyToTheNodeThatReadsIt(t *testing.T) {
+	m := newFakeMachineOf(t, "redis", "var/lib/redis/repld/admin.sock")
+	for file, want := range map[string]bool{"own.yml": true, "other.yml": false} {
+		for _, text := range []string{"wal: {retain: 64MiB}", "node: a", "cluster: redis"} {
+			_, _ = m.ask(t, file, text)
+			a := newApp(ioStreams{})
+			a.root = string(m)
+			a.config = filepath.Join(a.root, file)
+			if socket, err := a.adminSocket(); (err == nil) != want {
+				t.Errorf("%s with %q: socket %q, %v", file, text, socket, err)
+			}
 		}
 	}
 }

@@ -31,6 +31,12 @@ func (a *app) loadConfigFor(data string) (*config.Config, error) {
 	return config.Load(o)
 }
 
+// fileHasNames reports whether --config needs no default name.
+func (a *app) fileHasNames() bool {
+	c, _ := config.Load(config.LoadOptions{File: a.config, WithoutSecrets: true, SkipMalformed: true})
+	return c != nil && c.Cluster != "" && c.Node != ""
+}
+
 // isOfRedisServer reports whether --config leaves the data directory to the directive dir.
 func (a *app) isOfRedisServer() bool {
 	c, _ := a.loadConfig()
@@ -89,6 +95,8 @@ func (a *app) loadConfigOver(running admin.Settings) (*config.Config, error) {
 			"of %s: correct --config or --socket", a.config, c.Node, c.Cluster, running.Node,
 			running.Cluster)
 	}
-	c.FileDir = cmp.Or(c.FileDir, running.FileDir)
+	if c.FileDir == "" && running.File != "" {
+		c.FileDir = filepath.Dir(running.File)
+	}
 	return c, nil
 }

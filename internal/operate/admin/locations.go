@@ -46,8 +46,8 @@ const PathSettings = "/v1/settings"
 type Settings struct {
 	Cluster string `json:"cluster"`
 	Node    string `json:"node"`
-	YAML    string `json:"yaml"`               // as in repld.yml, without the defaults
-	FileDir string `json:"file_dir,omitempty"` // of the file that has some of them
+	YAML    string `json:"yaml"`           // as in repld.yml, without the defaults
+	File    string `json:"file,omitempty"` // absolute path of the file that has some of them
 }
 
 // SettingsHandler serves PathSettings from get.

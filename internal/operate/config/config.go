@@ -74,6 +74,7 @@ type Config struct {
 
 	// FileDir is the absolute path of the configuration file's directory; "" without a file.
 	FileDir string `key:"-"`
+	file    string `key:"-"` // its own absolute path
 	// Group is the name of the group that these settings apply to.
 	Group string `key:"-"`
 	// AllGroups are the names of all entries in the groups list, also in the settings of one entry.

@@ -84,9 +84,10 @@ func Load(o LoadOptions) (*Config, error) {
 		if in.broken {
 			return nil, p.err()
 		}
-		if c.FileDir, err = filepath.Abs(filepath.Dir(o.File)); err != nil {
+		if c.file, err = filepath.Abs(o.File); err != nil {
 			return nil, err
 		}
+		c.FileDir = filepath.Dir(c.file)
 	}
 	if o.Base != nil {
 		in = parseFile("the settings of the running node", o.Base, all, p).below(in)

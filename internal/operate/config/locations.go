@@ -30,6 +30,6 @@ func (c *Config) Settings() (admin.Settings, error) {
 		section, _, _ := strings.Cut(f.Key, ".")
 		return c.sources[f.Key].kind == "default" || section == "hooks" || section == "drill"
 	}))
-	s := admin.Settings{Cluster: c.Cluster, Node: c.Node, YAML: string(text), FileDir: c.FileDir}
+	s := admin.Settings{Cluster: c.Cluster, Node: c.Node, YAML: string(text), File: c.file}
 	return s, err
 }
