@@ -169,3 +169,14 @@ func TestFileWithoutNamesLeadsOnlyToTheNodeThatReadsIt(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsOfRunningNodeWinOverItsFile(t *testing.T) {
+	m := newFakeMachine(t, "data/repld/admin.sock")
+	_, _ = m.ask(t, "own.yml", "{node: x, archive: {url: 'file:///overridden'}}")
+	a := newApp(ioStreams{})
+	a.root = string(m)
+	a.config = filepath.Join(a.root, "own.yml")
+	if l, err := a.groupLocations(t.Context()); l.Node != "a" || l.ArchiveURL != "file:///used" {
+		t.Errorf("%+v, %v", l, err)
+	}
+}

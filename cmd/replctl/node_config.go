@@ -43,8 +43,8 @@ func (a *app) isOfRedisServer() bool {
 	return a.config != "" && c != nil && c.Data == ""
 }
 
-// nodeConfig returns all settings of the local node. In place of Redis, those that --config lacks
-// come from the running node. If none answers, its data is in dir, or else in the working
+// nodeConfig returns all settings of the local node. In place of Redis, they come from the running
+// node. If none answers, they come from --config, and its data is in dir, or else in the working
 // directory. Without either, the result has no Data.
 func (a *app) nodeConfig(ctx context.Context, dir string) (*config.Config, error) {
 	if a.config != "" && !a.isOfRedisServer() {
@@ -53,7 +53,7 @@ func (a *app) nodeConfig(ctx context.Context, dir string) (*config.Config, error
 	running, unanswered := a.runningSettings(ctx)
 	switch {
 	case unanswered == nil:
-		return a.loadConfigOver(running)
+		return a.loadRunningConfig(running)
 	case a.config == "":
 		return nil, usageError("the command needs the node's configuration: install the folder "+
 			"that replctl init wrote, or use --config FILE.\n%s", withoutRedisSettings)
@@ -82,21 +82,27 @@ func (a *app) runningSettings(ctx context.Context) (admin.Settings, error) {
 	return c.Settings(ctx)
 }
 
-// loadConfigOver lets --config override the settings of a running node, except for its names.
-func (a *app) loadConfigOver(running admin.Settings) (*config.Config, error) {
+// loadRunningConfig returns the settings of a running node, whose environment may override its
+// file. It refuses a --config that names another node.
+func (a *app) loadRunningConfig(running admin.Settings) (*config.Config, error) {
+	if a.config != "" && !isSameFile(a.config, running.File) {
+		own, err := config.Load(config.LoadOptions{File: a.config, WithoutSecrets: true})
+		if own == nil {
+			return nil, err
+		}
+		cluster := cmp.Or(own.Cluster, running.Cluster)
+		node := cmp.Or(own.Node, running.Node)
+		if cluster != running.Cluster || node != running.Node {
+			return nil, fmt.Errorf("%s is the file of node %s of %s, but the socket is that of "+
+				"node %s of %s: correct --config or --socket", a.config, node, cluster, running.Node,
+				running.Cluster)
+		}
+	}
 	c, err := config.Load(config.LoadOptions{
-		File: a.config, Base: []byte(running.YAML), Env: map[string]string{}, WithoutSecrets: true,
+		Text: []byte(running.YAML), Env: map[string]string{}, WithoutSecrets: true,
 	})
-	if err != nil {
-		return nil, err
+	if file := cmp.Or(a.config, running.File); err == nil && file != "" {
+		c.FileDir, err = filepath.Abs(filepath.Dir(file))
 	}
-	if c.Cluster != running.Cluster || c.Node != running.Node {
-		return nil, fmt.Errorf("%s is the file of node %s of %s, but the socket is that of node %s "+
-			"of %s: correct --config or --socket", a.config, c.Node, c.Cluster, running.Node,
-			running.Cluster)
-	}
-	if c.FileDir == "" && running.File != "" {
-		c.FileDir = filepath.Dir(running.File)
-	}
-	return c, nil
+	return c, err
 }

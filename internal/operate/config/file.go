@@ -252,16 +252,3 @@ func editDistance(a, b string) int {
 	}
 	return row[len(b)]
 }
-
-// below returns top with the settings of f that it lacks, or f if top is nil.
-func (f *file) below(top *file) *file {
-	if top == nil {
-		return f
-	}
-	for key, n := range f.nodes {
-		if top.nodes[key] == nil {
-			top.nodes[key] = n
-		}
-	}
-	return top
-}

@@ -25,9 +25,8 @@ type LoadOptions struct {
 	File  string         // YAML file; empty: none
 	Flags *pflag.FlagSet // a set that Flags filled; nil: no flags
 
-	// Base has settings in the form of the file, which all other sources override. Its paths are
-	// absolute.
-	Base []byte
+	// Text, unless it is nil, takes the place of File. Its paths are absolute.
+	Text []byte
 
 	// Env, unless it is nil, takes the place of the environment as a source of settings.
 	Env map[string]string
@@ -89,8 +88,8 @@ func Load(o LoadOptions) (*Config, error) {
 		}
 		c.FileDir = filepath.Dir(c.file)
 	}
-	if o.Base != nil {
-		in = parseFile("the settings of the running node", o.Base, all, p).below(in)
+	if o.Text != nil {
+		in = parseFile("the settings of the running node", o.Text, all, p)
 	}
 	merged, err := mergeSources(all, in, o.Env, o.Flags)
 	if err != nil {

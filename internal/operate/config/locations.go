@@ -23,7 +23,7 @@ func (c *Config) Locations() (all []admin.Locations) {
 	return all
 }
 
-// Settings returns what [LoadOptions.Base] needs to arrive at c. It leaves out the commands of
+// Settings returns what [LoadOptions.Text] needs to arrive at c. It leaves out the commands of
 // hooks and drills, whose arguments may be secret.
 func (c *Config) Settings() (admin.Settings, error) {
 	text, err := c.yamlOf(slices.DeleteFunc(fields(c), func(f field) bool {
