@@ -32,3 +32,28 @@ func TestSettingsWithoutDataFindRedisServer(t *testing.T) {
 		}
 	}
 }
+
+func TestDirectoryOfRedisIsNoDataDirectory(t *testing.T) {
+	for _, x := range []struct {
+		dir, entry string
+		refused    bool
+	}{
+		{"redis/repld", "identity", false},
+		{"redis/repld-b.rdb", "", false},
+		{"redis", "", true},
+		{"redis", "repld", true},
+		{"repld", "repld.instance", true},
+		{"repld-test", "dump.rdb", true},
+	} {
+		t.Chdir(t.TempDir())
+		err := errors.Join(os.MkdirAll(x.dir+"/"+x.entry, 0o700), os.WriteFile("c.yml", nil, 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+		a := app{config: "c.yml", root: "none"}
+		_, err = a.nodeConfig(t.Context(), x.dir)
+		if (err != nil) != x.refused || (x.refused && !strings.HasSuffix(err.Error(), x.dir+"/repld")) {
+			t.Errorf("%+v: %v", x, err)
+		}
+	}
+}

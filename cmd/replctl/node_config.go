@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"strings"
 
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/redis/redisconf"
+	"repld/internal/redis/redisdir"
 )
 
 // loadConfig loads --config without the passwords, which a user of the admin socket may not be
@@ -59,12 +61,23 @@ func (a *app) nodeConfig(ctx context.Context, dir string) (*config.Config, error
 			"that replctl init wrote, or use --config FILE.\n%s", withoutRedisSettings)
 	case dir == "" && a.socket == redisServerSocket:
 		dir = filepath.Dir(redisServerSocket)
+	case dir != "" && !mayBeDataOfRedisServer(dir):
+		return nil, usageError("%s does not name the data directory, and repld redis-server keeps "+
+			"its data below the directory of Redis: give %s", a.config, filepath.Join(dir, "repld"))
 	}
 	c, err := a.loadConfigFor(dir)
 	if c != nil && lacksOnlyData(c, err) {
 		return c, nil
 	}
 	return c, err
+}
+
+// mayBeDataOfRedisServer is false for the directory of Redis itself, even if that is empty.
+func mayBeDataOfRedisServer(dir string) bool {
+	path, _ := filepath.Abs(dir) // after an error, it matches nothing
+	name := filepath.Base(path)
+	isDataName := name == "repld" || strings.HasPrefix(name, "repld-")
+	return isDataName && !hasAny(dir, redisServerTraces...) && !hasAny(dir, redisdir.DefaultDumpName)
 }
 
 // withoutRedisSettings is the advice if a node in place of Redis has not told its settings.
