@@ -126,6 +126,27 @@ func isReplicated(c *config.Config) bool {
 	return err == nil && len(members.Others(c.Node)) > 0 // the node reports an error
 }
 
+// checkHardLinks refuses a volume without hard links if the start would fail there. Otherwise it
+// adds a warning to r.
+func checkHardLinks(r *redisconf.Config, c *config.Config) error {
+	err := r.Files.CheckHardLinks()
+	if err == nil {
+		return nil
+	}
+	source, _ := r.Files.Pending() // the start reports an error
+	if source != "" || takesTokenOnOwnVolume(c) {
+		return err
+	}
+	r.Warnings = append(r.Warnings, err.Error())
+	return nil
+}
+
+// takesTokenOnOwnVolume reports whether each start writes a token to the data directory.
+func takesTokenOnOwnVolume(c *config.Config) bool {
+	mayBeStandby := hasPeers(c) || c.Ship.URL != ""
+	return c.Token.Store == config.StoreFile && c.Token.Path == "" && !mayBeStandby
+}
+
 // volumeBytes returns the size of the file system that holds the data, or 0.
 func volumeBytes(d redisdir.Dir) int64 {
 	usage, err := vfs.Default.GetDiskUsage(d.Data())
@@ -223,7 +244,7 @@ func (a *redisCommand) printConfig() error {
 		return err
 	}
 	source, err := r.Files.Pending()
-	if err = cmp.Or(r.Files.CheckHardLinks(), err); err != nil {
+	if err = cmp.Or(checkHardLinks(r, c), err); err != nil {
 		return fmt.Errorf("the directives are valid, but a start would be refused: %w", err)
 	}
 	if r.Password != "" {

@@ -123,14 +123,14 @@ func (a *redisCommand) run() error {
 	}
 	// Invalid settings must not reserve the directory.
 	given := r.Files
-	if _, err := a.loadSettings(r, given.Locate); err != nil {
-		return err
-	}
-	if err := r.Files.CheckHardLinks(); err != nil {
-		return err
-	}
-	c, err := a.loadSettings(r, given.Claim)
+	c, err := a.loadSettings(r, given.Locate)
 	if err != nil {
+		return err
+	}
+	if err := checkHardLinks(r, c); err != nil {
+		return err
+	}
+	if c, err = a.loadSettings(r, given.Claim); err != nil {
 		return err
 	}
 	if detach {

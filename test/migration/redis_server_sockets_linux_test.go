@@ -86,6 +86,12 @@ func TestVolumeWithoutHardLinksIsRefused(t *testing.T) {
 			forbidHardLinks(t, errno)
 			s.requireRefusal("--dir share --print-config", "no hard links")
 			s.requireRefusal("--dir share", "no hard links")
+			s.requireRefusal("--dir disk", "no hard links") // there is nothing to import
+			s.shell(`rm -rf member; mkdir member; cd member
+				` + cluster.Binary(t, "replctl") + ` init redis a=127.0.0.1 b=127.0.0.2 \
+					w=127.0.0.3:witness --redis-server
+				REPLD_CONFIG=redis/b/repld.yml ` + s.repld + ` --print-config >out 2>&1
+				grep "^warning: .*no hard links" out`)
 			if files := s.shell("ls -A share"); files != "dump.rdb" {
 				t.Errorf("the refusal leaves %q", files)
 			}

@@ -6,8 +6,8 @@ import (
 	"os"
 )
 
-// CheckHardLinks refuses a volume without hard links, which the token store, imports and
-// checkpoints need. It removes the files that it creates. A directory that is missing, read-only or
+// CheckHardLinks returns an error for a volume without hard links, which the file token store and
+// imports need. It removes the files that it creates. A directory that is missing, read-only or
 // full is not its concern.
 func (d Dir) CheckHardLinks() error {
 	dir := d.Path
@@ -26,7 +26,8 @@ func (d Dir) CheckHardLinks() error {
 		return nil
 	}
 	return fmt.Errorf("the volume of %s has no hard links (%w), as is usual with SMB, exFAT and "+
-		"the shared folders of virtual machines. The node needs them for its data: stop Redis, copy "+
-		"%s with cp -a to a volume that has them, such as ext4, XFS or a container's named volume, "+
-		"and mount that instead, or add --dir with the new path", dir, errors.Unwrap(err), d.Path)
+		"the shared folders of virtual machines. Imports and the token store file need them, "+
+		"and checkpoints are copied without them: stop Redis or the node, copy %s with cp -a to a "+
+		"volume that has them, such as ext4, XFS or a container's named volume, and mount that "+
+		"instead, or add --dir with the new path", dir, errors.Unwrap(err), d.Path)
 }
