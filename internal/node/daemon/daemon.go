@@ -165,7 +165,7 @@ func (d *daemon) start(ctx context.Context) error {
 
 // run opens and serves the node until ctx ends. It returns nil after a requested stop.
 func (d *daemon) run(ctx context.Context) error {
-	reread := d.process.nextReload()
+	reread := d.process.reloadSinceLoad()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	if err := d.start(ctx); err != nil {

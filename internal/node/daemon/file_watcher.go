@@ -89,7 +89,7 @@ func (w *fileWatcher) start() (stop func()) {
 	return stop
 }
 
-// add includes an open group. reread is [Process.nextReload] from before it began to open.
+// add includes an open group. reread is [Process.reloadSinceLoad] from before it began to open.
 func (w *fileWatcher) add(d *daemon, reread <-chan struct{}) (remove func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -159,6 +159,22 @@ func TestGroupGetsTheReloadThatCameWhileItOpened(t *testing.T) {
 	})
 }
 
+func TestGroupGetsTheReloadThatCameDuringAnImport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatched(t)
+		w.write("password", "two")
+		w.process.Reload()
+		defer w.files.start()()
+		w.files.add(w.daemon, w.process.reloadSinceLoad())
+		if synctest.Wait(); w.told.password != "two" {
+			t.Error("the old password is in force")
+		}
+		if w.process.reloadSinceLoad() != w.process.nextReload() {
+			t.Error("a group that opens later repeats the reload")
+		}
+	})
+}
+
 func TestHangingFileIsAFaultButPipedFileIsNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatched(t)

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"runtime"
@@ -54,6 +55,8 @@ type Process struct {
 	availableMemory func() int64
 	// reloadRequest is closed and replaced by [Process.Reload].
 	reloadRequest atomic.Pointer[chan struct{}]
+	// firstRequest is the first value of reloadRequest, until [Process.reloadSinceLoad] takes it.
+	firstRequest atomic.Pointer[chan struct{}]
 }
 
 // NewProcess returns a process that has applied log.level and limits.processors of c.
@@ -63,6 +66,7 @@ func NewProcess(o Options, c *config.Config) *Process {
 	p.started = time.Now()
 	p.availableMemory = c.Memory
 	p.reloadRequest.Store(new(make(chan struct{})))
+	p.firstRequest.Store(p.reloadRequest.Load())
 	o.LogLevel.Set(levelOf(c.Log.Level))
 	p.limitProcessors(c)
 	p.handshakes = certs.NewHandshakes(p.files) // depends on the number of processors
@@ -97,6 +101,12 @@ func (p *Process) Reload() { close(*p.reloadRequest.Swap(new(make(chan struct{})
 
 // nextReload returns a channel that the next call of [Process.Reload] closes.
 func (p *Process) nextReload() <-chan struct{} { return *p.reloadRequest.Load() }
+
+// reloadSinceLoad is [Process.nextReload] for a node that begins to open. The first one has the
+// configuration from the start of the process, and an import or a join may have run since.
+func (p *Process) reloadSinceLoad() <-chan struct{} {
+	return *cmp.Or(p.firstRequest.Swap(nil), p.reloadRequest.Load())
+}
 
 func (p *Process) notifier() systemdNotifier { return newSystemdNotifier(p.o.NotifySocket, p.o.Logger) }
 
