@@ -183,7 +183,12 @@ func (a *redisCommand) serve(r *redisconf.Config, c *config.Config, s starter) e
 		go p.ExtendStart(starting)
 		defer p.EndLoading()
 		logTranslation(p.Logger(), r)
-		if a.redis.Imported, err = importOnce(ctx, p, r, c); err != nil {
+		a.redis.Imported, err = importOnce(ctx, p, r, c)
+		if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+			p.Logger().Info("stopped during the import; the next start repeats it")
+			return nil
+		}
+		if err != nil {
 			return err
 		}
 		a.redis.Dir = r.Files

@@ -47,9 +47,19 @@ func TestClientsGetLoadingDuringImport(t *testing.T) {
 		if !strings.Contains(string(got), x.remote) {
 			t.Errorf("%s: another host gets %s, want %s", x.args, got, x.remote)
 		}
+		s.shell(cluster.Binary(t, "replctl") + " status 2>&1 | grep 'not finished importing'")
 		s.shell(x.script)
 		s.awaitOutput(p, "shutdown requested")
 		p.Kill() // the import notices the stop only with its next read of the file
 		s.shell("[ ! -e repld ]")
 	}
+}
+
+func TestStopDuringImportSucceeds(t *testing.T) {
+	s := newSite(t)
+	s.write("appendonly.aof", strings.Repeat("*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n", 2_000_000))
+	p := proctest.Start(t, s.command(s.repld, "--appendonly yes"))
+	s.awaitOutput(p, "importing the data of Redis")
+	s.stop(p)
+	s.awaitOutput(p, "stopped during the import")
 }
