@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"repld/test/support/cluster"
-	"repld/test/support/proc"
 	"repld/test/support/testenv"
 )
 
@@ -50,22 +49,28 @@ func TestReplctlWorksInPlaceOfRedisAsElsewhere(t *testing.T) {
 			s.write("repld.yml", archive+"cluster: redis\nnode: a\ndata: data/repld\n"+
 				"client: {tcp: '127.0.0.1:6379', password_file: password}\n")
 			s.shell("mkdir archive data")
-			var p *proc.Process
 			inPlace := x.name != "ordinary node"
+			program := cluster.Binary(t, "repld")
+			args := "--config repld.yml"
 			if inPlace {
-				p, _ = s.start("env", "REPLD_CONFIG=own.yml "+s.repld+" --dir data --requirepass "+secret)
-			} else {
-				p, _ = s.start(cluster.Binary(t, "repld"), "--config repld.yml")
+				program = "env"
+				args = "REPLD_CONFIG=own.yml " + s.repld + " --dir data --requirepass " + secret
 			}
+			p, _ := s.start(program, args)
 			prelude := replctlPrelude(t, x.dir, x.flags)
 			for _, step := range replctlSteps {
 				s.shell(prelude + step)
 			}
-			s.stop(p)
 			if strings.Contains(x.flags, "--config") {
+				lsn := s.shell(prelude + `cli INFO replication | sed -n 's/\r//; s/^master_repl_offset://p'
+					cli SET a 3 >&2; ctl backup create >&2`)
+				s.stop(p)
 				s.shell(prelude + `ctl backup list; ctl log dump $SITE/data/repld
-					ctl restore $SITE/data/repld --whole-cluster --latest --force --plan`)
+					ctl restore $SITE/data/repld --whole-cluster --force --to-lsn ` + lsn)
+				p, _ = s.start(program, args)
+				s.shell(prelude + `ctl wait; [ $(cli GET a) = 2 ]`)
 			}
+			s.stop(p)
 			if inPlace {
 				s.requireRedisHas("--dir data", "a", "2")
 			}

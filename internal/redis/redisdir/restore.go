@@ -1,6 +1,8 @@
 package redisdir
 
 import (
+	"errors"
+	"io/fs"
 	"path/filepath"
 
 	"repld/internal/base/datadir"
@@ -10,14 +12,17 @@ import (
 
 // A restore leaves the record in place, although its LSN is then of a history that has ended. The
 // number of the envelope [datadir.RedisRestore] is the epoch of the last restore that the record
-// allows for.
+// allows for. A restore on a stopped node empties that file, because it may leave no new epoch.
 var restoreMagic = envelope.Magic{'R', 'R', 'R', '1'}
 
 func (d Dir) restorePath() string { return filepath.Join(d.Data(), datadir.RedisRestore) }
 
 // wasRestored reports whether a restore has replaced the data since the last call of noteRestore.
 func (d Dir) wasRestored(n Node) bool {
-	noted, _ := readDocument(d.restorePath(), restoreMagic, new(struct{})) // an error is no restore
+	noted, err := readDocument(d.restorePath(), restoreMagic, new(struct{}))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return true
+	}
 	return n.RestoreEpoch != 0 && n.RestoreEpoch != wal.Epoch(noted)
 }
 

@@ -225,6 +225,20 @@ func TestRestoreEndsPositionOfLastSave(t *testing.T) {
 	}
 }
 
+func TestRestoreOnStoppedNodeOutdatesTheSaveWithoutAnEpoch(t *testing.T) {
+	f := newFixture(t)
+	f.must(f.serve(5).Save(both, export("saved", 5)))
+	f.must(os.WriteFile(f.restorePath(), nil, 0o600))
+	files := f.serve(5)
+	if files.Saved().LSN == 5 {
+		t.Error("the restored data counts as saved")
+	}
+	f.must(files.Save(both, export("restored", 5)))
+	if f.serve(5).Saved().LSN != 5 {
+		t.Error("the next save is outdated too")
+	}
+}
+
 func TestDoubtfulRequestIsRefused(t *testing.T) {
 	f := newFixture(t, "dump")
 	files := f.serve(5)

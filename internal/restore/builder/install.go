@@ -38,6 +38,9 @@ func (r *restorer) release() error {
 			return err
 		}
 	}
+	if err := r.outdateRedisFiles(); err != nil {
+		return err
+	}
 	if err := durable.SyncDir(fs, r.Dir); err != nil {
 		return err
 	}
@@ -45,6 +48,14 @@ func (r *restorer) release() error {
 		return err
 	}
 	return durable.SyncDir(fs, r.Dir)
+}
+
+// outdateRedisFiles tells a node in place of Redis that its last save is of the former data.
+func (r *restorer) outdateRedisFiles() error {
+	if found, err := durable.Exists(r.fs(), r.path(datadir.RedisFiles)); !found {
+		return err
+	}
+	return durable.ReplaceFile(r.fs(), r.path(datadir.RedisRestore), nil)
 }
 
 // Install is the end of [Run] for a copy that Run has built in the directory from, on the same file
