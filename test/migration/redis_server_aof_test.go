@@ -273,6 +273,10 @@ func TestStandbyAppendsToItsAOF(t *testing.T) {
 	s.awaitInAOF("b", "reseeded")
 	standby.Kill()
 	restored := newSite(t)
+	restored.shell(`mkdir appendonlydir
+		printf '*1\r\n$8\r\nFLUSHALL\r\n' >appendonlydir/appendonly.aof.1.incr.aof`)
 	s.shell("cp -r b/appendonlydir " + restored.dir)
-	restored.requireRedisHas("--appendonly yes", "last", "reseeded")
+	for range 2 { // the second start would replay that stale part
+		restored.requireRedisHas("--appendonly yes", "last", "reseeded")
+	}
 }

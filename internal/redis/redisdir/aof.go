@@ -16,6 +16,11 @@ func (d Dir) aofPrefix() string { return filepath.Join(d.AOFDirName, d.AOFName) 
 
 func (d Dir) manifest() string { return d.aofPrefix() + manifestSuffix }
 
+// firstIncr is the part that Redis adds to a manifest without an incremental one. It keeps the
+// content of an existing file, and replays that at its next start. Each rewrite therefore leaves an
+// empty one, which also replaces a stale one wherever the directory is copied to.
+func (d Dir) firstIncr() string { return d.aofPrefix() + ".1.incr.aof" }
+
 // aofParts returns the files in the directory of the AOF, except for those of other instances.
 func (d Dir) aofParts() (names []string, err error) {
 	entries, err := os.ReadDir(d.join(d.AOFDirName))
@@ -62,6 +67,7 @@ func partNumber(name, prefix string) (number int, isPart bool) {
 type aofPlan struct {
 	base     string   // the file that gets the snapshot, and later the appends
 	manifest string   // its new text; "" if it stays as it is
+	incr     string   // [Dir.firstIncr] if that has to be emptied or created
 	obsolete []string // removed last
 }
 
@@ -74,7 +80,8 @@ func (d Dir) planAOF(s survey) aofPlan {
 	var parts []string
 	last := 0
 	for _, f := range s.files {
-		if number, isPart := partNumber(f.Name, d.aofPrefix()); isPart && f.Name != d.manifest() {
+		number, isPart := partNumber(f.Name, d.aofPrefix())
+		if isPart && f.Name != d.manifest() && f.Name != d.firstIncr() {
 			parts = append(parts, f.Name)
 			last = max(last, number)
 		}
@@ -82,14 +89,20 @@ func (d Dir) planAOF(s survey) aofPlan {
 	p := d.numberedAOF(last)
 	text, _ := os.ReadFile(d.join(d.manifest())) // without it, there is a new manifest
 	if s.record.lsn != notSaved && string(text) == p.manifest && len(parts) == 1 {
-		return aofPlan{base: p.base}
+		p.manifest = ""
+	} else {
+		p = d.numberedAOF(last + 1)
+		p.obsolete = parts
 	}
-	p = d.numberedAOF(last + 1)
-	p.obsolete = parts
+	// An imported one must not remain a link to its kept original.
+	incr, found := find(s.files, d.firstIncr())
+	if !found || incr.Size > 0 || s.record.lsn == notSaved {
+		p.incr = d.firstIncr()
+	}
 	return p
 }
 
-// numberedAOF has no incremental part, because Redis accepts a torn write only in the last one.
+// numberedAOF lists no incremental part, because Redis accepts a torn write only in the last one.
 func (d Dir) numberedAOF(number int) aofPlan {
 	base := fmt.Sprintf("%s.%d.base.aof", d.aofPrefix(), number)
 	manifest := fmt.Sprintf("file %s seq %d type b\n", manifestWord(base), number)

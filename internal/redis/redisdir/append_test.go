@@ -8,7 +8,11 @@ import (
 	"testing"
 )
 
-const baseName = "aofs/log.1.base.aof"
+const (
+	baseName = "aofs/log.1.base.aof"
+	baseLine = "file log.1.base.aof seq 1 type b\n"
+	incrName = "aofs/log.1.incr.aof"
+)
 
 var (
 	baseText  = "REDIS0010" + strings.Repeat("b", 100)

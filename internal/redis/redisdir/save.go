@@ -44,16 +44,9 @@ func (f *Files) Save(p Plan, export func(io.Writer) (wal.LSN, error)) error {
 	if p.Snapshot || (f.last.record.lsn == notSaved && f.last.other) {
 		targets = append(targets, target{name: f.d.DumpName})
 	}
-	var manifest []file
-	var err error
-	if aof.manifest != "" {
-		manifest, err = f.writeTemps([]target{{name: f.d.manifest()}}, func(w io.Writer) error {
-			_, err := io.WriteString(w, aof.manifest)
-			return err
-		})
-		if err != nil {
-			return err
-		}
+	layout, err := f.writeLayout(aof)
+	if err != nil {
+		return err
 	}
 	var lsn wal.LSN
 	files, err := f.writeTemps(targets, func(w io.Writer) (err error) {
@@ -67,11 +60,27 @@ func (f *Files) Save(p Plan, export func(io.Writer) (wal.LSN, error)) error {
 		return f.err
 	}
 	// The manifest follows the part that it names, and the snapshot comes last.
-	err = f.publish(slices.Insert(files, 1, manifest...), aof.obsolete, lsn)
+	err = f.publish(slices.Insert(files, 1, layout...), aof.obsolete, lsn)
 	if err == nil && targets[0].suffix != "" {
 		f.continueBase(files[0])
 	}
 	return err
+}
+
+// writeLayout writes the temporary files of the manifest and the empty part, if p has them. The
+// part is second, because the former manifest may list it.
+func (f *Files) writeLayout(p aofPlan) ([]file, error) {
+	var targets []target
+	if p.manifest != "" {
+		targets = append(targets, target{name: f.d.manifest(), suffix: p.manifest})
+	}
+	if p.incr != "" {
+		targets = append(targets, target{name: p.incr})
+	}
+	if len(targets) == 0 {
+		return nil, nil
+	}
+	return f.writeTemps(targets, func(io.Writer) error { return nil })
 }
 
 // publish renames the temporary files of written, in their order.

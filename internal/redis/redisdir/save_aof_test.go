@@ -32,3 +32,22 @@ func TestSaveOfAOFWritesOnlyOneForm(t *testing.T) {
 	f.requireText("log", "")
 	f.requireText("dump", "")
 }
+
+// Redis would add the part to the manifest, and replay it at its second start.
+func TestRewriteLeavesEmptyFirstIncr(t *testing.T) {
+	for _, imported := range []string{"", "stale"} {
+		f := newFixture(t)
+		f.AppendOnly = true
+		f.write(incrName, imported)
+		f.write(manifest, "file log.1.incr.aof seq 1 type i\n")
+		for range 2 {
+			f.must(f.serve(5).Save(both, export("saved", 5)))
+			if incr, err := f.stat(incrName); err != nil || incr.Size > 0 || incr.inode.Links > 1 {
+				t.Fatalf("%+v, %v", incr, err)
+			}
+			f.requireText(manifest, baseLine)
+			f.copy().serve(5)
+			f.must(os.Remove(f.join(incrName)))
+		}
+	}
+}
