@@ -242,6 +242,7 @@ func TestAOFIsContinuedAfterStopAndTakenByLastRelease(t *testing.T) {
 		s.stop(p)
 	}
 	s.requireRedisHas("--appendonly yes", "starts", "2")
+	s.start(s.repld, appending) // Redis has only added an empty part
 }
 
 func TestStandbyAppendsToItsAOF(t *testing.T) {

@@ -88,7 +88,8 @@ func (d *Dataset) check(ctx context.Context, name string) error {
 		err = d.scanAndLoad(ctx)
 	}
 	if isAOF || errors.Is(err, rdb.ErrAppendOnly) {
-		onlyBase := multiPart && len(d.files) == 1 // repld appends to that, but Redis does not
+		// repld appends to the base, but Redis does not.
+		onlyBase := multiPart && size == d.files[0].size
 		err = d.checkAOF(ctx)
 		d.Summary.ByRepld = d.Summary.ByRepld && (onlyBase || d.Summary.Commands == 0)
 	}

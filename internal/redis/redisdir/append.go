@@ -57,6 +57,9 @@ func (f *Files) Room() Room {
 	if a == nil || !f.d.AppendOnly || !f.last.selected {
 		return Room{}
 	}
+	if a.file.Name != f.d.AOFName && !f.d.listsOnly(f.last.files, a.file.Name) {
+		return Room{} // Redis accepts an open guard only in the last part
+	}
 	// Another link is a backup, which must not change.
 	now, _ := find(f.last.files, a.file.Name)
 	_, notLink := os.Readlink(f.d.join(a.file.Name))

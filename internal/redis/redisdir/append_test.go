@@ -138,6 +138,9 @@ func TestAppendLeavesOtherFilesAlone(t *testing.T) {
 		"a base of another node": func(f fixture, files *Files) {
 			f.must(files.Save(both, export(baseText, 5)))
 		},
+		"a part that is not the last": func(f fixture, _ *Files) {
+			f.write(manifest, baseLine+incrLine+"\n")
+		},
 		"a missing manifest": func(f fixture, _ *Files) { f.must(os.Remove(f.join(manifest))) },
 	} {
 		f, files := withBase(t)
@@ -168,5 +171,39 @@ func TestFailedAppendLeavesOldContent(t *testing.T) {
 		f.requireText(baseName, baseText+baseEnd)
 		f.must(files.Check(nil))
 		f.serve(7)
+	}
+}
+
+const incrLine = "file log.1.incr.aof seq 1 type i"
+
+func TestRedisThatWritesNothingCausesOnlyRewrite(t *testing.T) {
+	for _, end := range []string{"\n", " startoffset 0 endoffset 0\n"} {
+		f, files := withBase(t)
+		f.write(manifest, baseLine+incrLine+end)
+		if files = f.serve(6); files.Room().Bytes != 0 {
+			t.Error("appends continue a part that is not the last")
+		}
+		f.serve(6)
+		f.must(files.Save(continued, export(baseText, 6)))
+		f.must(files.Append(commands("new"), 7))
+		if aof := f.readAOF(); aof != baseText+baseEnd+committedGuard+"new" {
+			t.Errorf("Redis would load %q", aof)
+		}
+	}
+}
+
+func TestAddedPartExcusesNoOtherChange(t *testing.T) {
+	for _, change := range []func(fixture){
+		func(f fixture) { f.write(incrName, "a write") },
+		func(f fixture) { f.must(os.Remove(f.join(incrName))) },
+		func(f fixture) { f.write(baseName, "another base") },
+		func(f fixture) { f.write(manifest, incrLine+"\n") },
+		func(f fixture) { f.write(manifest, "file log.2.base.aof seq 2 type b\n"+incrLine+"\n") },
+	} {
+		f, files := withBase(t)
+		f.write(manifest, baseLine+incrLine+"\n")
+		change(f)
+		f.requireError(files.Check(nil), "not the file")
+		f.start("has changed")
 	}
 }

@@ -17,6 +17,8 @@ type facts struct {
 	changed      bool // a file differs from that record
 	grown        bool // instead, the AOF is its recorded content and more, within a recorded append
 	ownTail      bool // if so, the rest is that append before its commit
+	extended     bool // the manifest is the recorded one, with the part that a start of Redis adds
+	emptyIncr    bool // if so, that part exists and is empty
 	importedElse bool // the record names another file than the selected one
 	putBack      bool // a file equals the record, but someone has written it again
 	mixed        bool // a copy of the data directory was unpacked over other files
@@ -103,6 +105,8 @@ func decideWithData(f facts) verdict {
 	case f.changed:
 		return refuseChanged
 	case f.grown && !f.ownTail:
+		return refuseChanged
+	case f.extended && !f.emptyIncr:
 		return refuseChanged
 	case f.selected && f.importedElse:
 		return refuseImportedElse

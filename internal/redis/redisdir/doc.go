@@ -25,6 +25,9 @@
 // an open guard, the commands, and the byte that commits them. A crash before that byte leaves the
 // old content and the open guard. Redis loads the former, and the next start cuts off the latter.
 //
+// A Redis that starts and writes nothing only adds an empty part to the manifest. That is no
+// difference, but a rewrite then precedes the next append.
+//
 // Unpacking a copy of the volume replaces the record too, but removes no file, so recovery could
 // find the newer data or a mix. It also leaves two serial files, which refuses the start before
 // recovery. That needs neither inodes nor times, so a copy in an empty directory starts.

@@ -25,13 +25,15 @@ const (
 	eitherFile // as the source
 )
 
-// tail is what a crash in an append, and a Redis after it, have left at the end of the AOF.
+// tail is what a crash in an append, or a Redis, has left at the end of the node's AOF.
 type tail int8
 
 const (
 	noTail tail = iota
 	uncommitted
 	byRedis
+	emptyIncr // a further part in the manifest
+	usedIncr
 )
 
 // world is a directory and a configuration, with the history that the directory does not show.
@@ -87,7 +89,8 @@ func (w world) decide() verdict {
 		replicated: w.replicated, hasData: w.data, marked: w.marked, recorded: w.recorded,
 		importedElse: w.source == 1-w.selected,
 		changed:      !w.isOwn(snapshotFile) || !w.isOwn(aofFile),
-		grown:        w.hasTail(), ownTail: w.tail == uncommitted,
+		grown:        w.hasTail() && w.tail < emptyIncr, ownTail: w.tail == uncommitted,
+		extended: w.hasTail() && w.tail >= emptyIncr, emptyIncr: w.tail == emptyIncr,
 		putBack:   w.putBack && w.files[snapshotFile] != absent,
 		requested: w.requested, loadable: w.files != [2]content{},
 		behind: w.torn, ahead: w.unsaved,
@@ -181,11 +184,27 @@ func (w *world) appendChanges(steps int) {
 	}
 }
 
-// redisAppends is a Redis before 7.0, which cuts the uncommitted commands off and adds its own.
-func (w *world) redisAppends() {
-	if w.hasTail() {
-		w.tail = byRedis
+// redisStarts is a Redis from 7.0, which cuts the uncommitted commands off and adds a part.
+func (w *world) redisStarts() {
+	if w.files[aofFile] == ownSave && w.tail <= uncommitted {
+		w.tail = emptyIncr
 	}
+}
+
+// redisAppends writes to that part. A Redis before 7.0 replaces the uncommitted commands instead.
+func (w *world) redisAppends() {
+	switch w.tail {
+	case uncommitted:
+		w.tail = byRedis
+	case emptyIncr:
+		w.tail = usedIncr
+	default:
+	}
+}
+
+func (w world) servesAfterIdleRedis() bool {
+	w.redisStarts()
+	return w.verdict() == serve
 }
 
 func (w *world) putSnapshotBack()   { w.putBack = w.data && w.files[snapshotFile] != absent }
@@ -249,7 +268,7 @@ func allEvents() []event {
 		(*world).start, (*world).loseData, (*world).giveUpData, (*world).moveOtherAway,
 		(*world).selectOther, (*world).toggleReplicated, (*world).damageRecord,
 		(*world).copyWithoutTimes, (*world).write, (*world).putSnapshotBack,
-		(*world).copyRunningVolume, (*world).request, (*world).redisAppends,
+		(*world).copyRunningVolume, (*world).request, (*world).redisStarts, (*world).redisAppends,
 		func(w *world) { w.appendChanges(2) }, // servesAfterEverySave has the other steps
 	}
 	for steps := 1; steps <= saveSteps; steps++ {
@@ -327,9 +346,11 @@ func (w world) violation() string {
 	switch {
 	case (v == serve || v == importSelected) && w.owesWrites && !w.data:
 		return "acknowledged writes are dropped without consent"
-	case v == serve && w.hasTail() && w.tail == byRedis:
+	case v == serve && w.hasTail() && (w.tail == byRedis || w.tail == usedIncr):
 		return "writes of a Redis are cut off or ignored"
-	case v == serve && w.hasTail() != (w.decide() == cutAndServe):
+	case v == serve && !w.servesAfterIdleRedis():
+		return "a Redis that has written nothing causes a refusal"
+	case v == serve && (w.hasTail() && w.tail == uncommitted) != (w.decide() == cutAndServe):
 		return "an unfinished append stays, or a finished one is cut off"
 	case v == serve && w.mixed:
 		return "a restored volume is ignored"

@@ -66,6 +66,9 @@ func (d Dir) survey() (s survey, err error) {
 	if s.grown && !s.ownTail {
 		s.changedNames = append(s.changedNames, s.grownFrom.Name) // for the advice, and for saves
 	}
+	if s.extended && !s.emptyIncr {
+		s.changedNames = append(s.changedNames, d.manifest())
+	}
 	s.restoredSave = s.restoredSave &&
 		!slices.Contains(s.changedNames, cmp.Or(s.selectedName, s.otherName))
 	s.putBack = len(s.rewrittenNames)+len(s.touchedNames) > 0
