@@ -9,6 +9,7 @@ import (
 	"hash"
 	"io"
 	"os"
+	"path/filepath"
 	"strconv"
 
 	"repld/internal/redis/rdb"
@@ -47,7 +48,7 @@ type appendable struct {
 
 // Room describes what [Files.Append] accepts.
 type Room struct {
-	Bytes   int64       // until the AOF has doubled; 0 if it has to be rewritten
+	Bytes   int64       // until the AOF has doubled, or the disk is short; 0 if it needs a rewrite
 	Version rdb.Version // the commands must not need a newer Redis than this does
 }
 
@@ -66,8 +67,19 @@ func (f *Files) Room() Room {
 	if !now.hasContentOf(a.file) || now.inode.Links > 1 || notLink == nil {
 		return Room{}
 	}
-	left := 2*a.baseBytes - a.file.Size - int64(len(openGuard))
+	left := min(2*a.baseBytes-a.file.Size, f.spareBytes(a.file)) - int64(len(openGuard))
 	return Room{Bytes: max(0, min(left, maxAppendBytes)), Version: a.version}
+}
+
+// spareBytes returns how much the AOF may grow, so that [spaceGuard] still admits the save of a
+// stop. That writes two files, each of up to the size that the AOF has then.
+func (f *Files) spareBytes(part file) int64 {
+	const perByte = 2 + 1.0/compactionShare
+	free, err := f.freeBytes(filepath.Dir(f.d.join(part.Name)))
+	if err != nil {
+		return 0 // the rewrite reports it
+	}
+	return int64((float64(free-f.minFree) - perByte*float64(part.Size)) / (1 + perByte))
 }
 
 // continueBase lets appends follow a file that ends with baseEnd.
@@ -240,7 +252,7 @@ type limitedWriter struct {
 // Write implements io.Writer.
 func (w *limitedWriter) Write(b []byte) (int, error) {
 	if w.written += int64(len(b)); w.written > w.limit {
-		return 0, fmt.Errorf("%w: it would more than double", ErrRewrite)
+		return 0, fmt.Errorf("%w: it has no room for the changes", ErrRewrite)
 	}
 	return w.to.Write(b)
 }

@@ -129,6 +129,22 @@ func TestAppendsContinueAfterStopUntilFileHasDoubled(t *testing.T) {
 	}
 }
 
+func TestAppendsLeaveSpaceForNextSave(t *testing.T) {
+	for size := int64(450); size < 1000; size += 50 {
+		f, files := withBase(t)
+		files.minFree = 1000
+		files.freeBytes = func(string) (int64, error) {
+			return 1000 + size - int64(len(f.read("*dump*")+f.read("aofs/*.aof*"))), nil
+		}
+		added := strings.Repeat("n", int(files.Room().Bytes))
+		if added == "" && size < 700 {
+			continue
+		}
+		f.must(files.Append(commands(added), 6))
+		f.must(files.Save(continued, export(baseText+added, 6)))
+	}
+}
+
 func TestAppendLeavesOtherFilesAlone(t *testing.T) {
 	for name, prepare := range map[string]func(fixture, *Files){
 		"a linked backup": func(f fixture, _ *Files) {
@@ -156,7 +172,9 @@ func TestFailedAppendLeavesOldContent(t *testing.T) {
 	passes := 0
 	for want, prepare := range map[string]func(*Files) func(io.Writer) error{
 		"free up space": func(files *Files) func(io.Writer) error {
-			files.freeBytes = func(string) (int64, error) { return 2, nil }
+			files.afterStep = func() { // another program fills the disk
+				files.freeBytes = func(string) (int64, error) { return 2, nil }
+			}
 			return commands("new")
 		},
 		"differ from those": func(*Files) func(io.Writer) error {

@@ -30,6 +30,8 @@ const (
 	syncBytes = 4 << 20
 	// bufferBytes is the size of the two buffers of a save.
 	bufferBytes = 1 << 20
+	// A file must leave 1/compactionShare of its size free: more data needs more room to compact.
+	compactionShare = 4
 )
 
 // tempName returns the name under which a file is written, in the same directory.
@@ -175,7 +177,7 @@ func (g *spaceGuard) Write(b []byte) (int, error) {
 		return 0, err
 	}
 	size := int64(len(b))
-	needed := g.files.minFree + g.written/4 // more data needs more room for compactions
+	needed := g.files.minFree + g.written/compactionShare
 	if free-size < needed {
 		return 0, fmt.Errorf("after %s, the save would leave less than the %s of disk space that "+
 			`writes need: free up space, or turn scheduled saves off with save "" and appendonly no`,
