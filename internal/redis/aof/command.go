@@ -18,6 +18,13 @@ var (
 		"if Redis crashed while writing it, run redis-check-aof --fix")
 )
 
+// OpenGuard begins an append of repld that has not been committed. Its length reaches past the end
+// of the file, so Redis takes all from there on for a torn write.
+const OpenGuard = "*2\r\n$6\r\nSELECT\r\n$500000001\r\n0\r\n"
+
+// ErrUncommitted is [ErrTruncated] at an [OpenGuard]. The commands before it are a complete state.
+var ErrUncommitted = fmt.Errorf("%w", ErrTruncated)
+
 // TruncatedError is [ErrTruncated] with the size of the file's complete commands and transactions.
 type TruncatedError struct{ Complete int64 }
 
@@ -32,11 +39,20 @@ const maxArgBytes = 512 << 20
 var crlf = []byte("\r\n")
 
 // Each calls fn for each command, except MULTI and EXEC. offset is the position of r in its file.
-// After an error, the caller must discard the commands, which may be a part of a transaction.
+// After an error other than [ErrUncommitted], the caller must discard the commands, which may be a
+// part of a transaction.
 func Each(r io.Reader, offset int64, fn func(args [][]byte) error) error {
 	in, inMulti := bufio.NewReaderSize(r, 64<<10), false
 	for complete := offset; ; {
-		args, size, err := ReadCommand(in)
+		next, err := in.Peek(len(OpenGuard))
+		if string(next) == OpenGuard && !inMulti {
+			return fmt.Errorf("byte %d: %w", offset, ErrUncommitted)
+		}
+		var args [][]byte
+		var size int64
+		if err == nil || err == io.EOF {
+			args, size, err = ReadCommand(in)
+		}
 		switch {
 		case err == io.EOF && !inMulti:
 			return nil

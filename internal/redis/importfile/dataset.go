@@ -260,6 +260,9 @@ func (d *Dataset) rewrite(ctx context.Context) (Summary, error) {
 			r.first = i == 0
 			r.progress = d.o.Progress("sorted")
 			err := d.read(ctx, f, "replayed", func(in io.Reader) error { return r.replay(ctx, in) })
+			if errors.Is(err, aof.ErrUncommitted) && i == len(d.files)-1 {
+				break // a regular end of the node's AOF
+			}
 			if err != nil {
 				return fmt.Errorf("replay %s: %w", filepath.Base(f.Name()), err)
 			}

@@ -109,6 +109,21 @@ func TestFormats(t *testing.T) {
 	}
 }
 
+func TestUncommittedAppendEndsFile(t *testing.T) {
+	committed := expired + encode("PERSIST n")
+	for _, rest := range []string{"", encode("INCR n"), "*2\r\n\x00\x00"} {
+		gz, _ := compressed(committed + aof.OpenGuard + rest)
+		requireSent(t, "-", gz, "0/n=1@0")
+	}
+	for _, torn := range []string{
+		encode("MULTI", "INCR n") + aof.OpenGuard, strings.Replace(aof.OpenGuard, "5", "4", 1),
+	} {
+		if _, err := open(t, "-", committed+torn); !errors.Is(err, aof.ErrTruncated) {
+			t.Errorf("%q: got %v", torn, err)
+		}
+	}
+}
+
 // A script in an AOF converts numbers as the Redis that wrote the file did.
 func TestScriptNumbers(t *testing.T) {
 	requireSent(t, "-", encode("EVAL redis.call('SET','n',19.99) 0"), "0/n=19.989999999999998@0")
@@ -180,6 +195,8 @@ func TestDirectory(t *testing.T) {
 	write("c", encode("INCR n")) // each file begins in database 0
 	requireSent(t, dir, "", "0/n=2@0 1/n=1@0")
 	requireSent(t, manifest, "", "0/n=2@0 1/n=1@0")
+	write("b", aof.OpenGuard) // only the last file may end so
+	refused(dir, aof.ErrTruncated)
 }
 
 func TestRejectedCommands(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 
+	"repld/internal/redis/aof"
 	"repld/internal/redis/rdb"
 	"repld/wal"
 )
@@ -29,7 +30,7 @@ const (
 	baseEnd = "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"
 
 	guardHead      = "*2\r\n$6\r\nSELECT\r\n$"
-	openGuard      = guardHead + "500000001\r\n0\r\n"
+	openGuard      = aof.OpenGuard
 	committedGuard = guardHead + "000000001\r\n0\r\n"
 
 	maxAppendBytes = 256 << 20 // well below the length in openGuard
