@@ -272,11 +272,13 @@ func TestStandbyAppendsToItsAOF(t *testing.T) {
 	s.shell("cd b; " + replctl + " reseed b; " + replctl + " wait --nodes")
 	runCommands(c, "SET last reseeded")
 	s.awaitInAOF("b", "reseeded")
+	s.shell(`mkdir backup
+		cp -r b/appendonlydir backup/ && tar -C backup -cf backup/aof.tar appendonlydir`)
 	standby.Kill()
 	restored := newSite(t)
 	restored.shell(`mkdir appendonlydir
 		printf '*1\r\n$8\r\nFLUSHALL\r\n' >appendonlydir/appendonly.aof.1.incr.aof`)
-	s.shell("cp -r b/appendonlydir " + restored.dir)
+	s.shell("tar -C " + restored.dir + " -xf backup/aof.tar")
 	for range 2 { // the second start would replay that stale part
 		restored.requireRedisHas("--appendonly yes", "last", "reseeded")
 	}
