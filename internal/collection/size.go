@@ -1,6 +1,8 @@
 package collection
 
 import (
+	"errors"
+
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
 )
@@ -67,6 +69,31 @@ func EstimateRowBytes(rows kv.RowReader, key []byte, e kv.Entry, samples int) (i
 	default: // strings have no elements
 	}
 	return s.total(h.Len()), err
+}
+
+// EstimateRemovedBytes returns about how much smaller key is with the entry is than with was, which
+// is of the state in rows. The zero Entry stands for no key. A row that was overwritten with a
+// shorter value does not count.
+func EstimateRemovedBytes(rows kv.RowReader, key []byte, was, is kv.Entry) (int64, error) {
+	const samples = 8
+	if was.Type == 0 {
+		return 0, nil
+	}
+	removed := int64(max(0, kv.ValueLen(was)-kv.ValueLen(is)))
+	if is.Type == 0 {
+		removed += int64(len(key))
+	}
+	if was.Rows == 0 || was.Type == kv.TypeLargeString || was.Type == kv.TypeModule {
+		return removed, nil
+	}
+	var before, after head
+	err := errors.Join(before.open(rows, was.Type, key, was, true),
+		after.open(rows, is.Type, key, is, is.Rows == was.Rows))
+	if err != nil || after.Len() >= before.Len() {
+		return removed, err
+	}
+	all, err := EstimateRowBytes(rows, key, was, samples)
+	return removed + all/int64(before.Len())*int64(before.Len()-after.Len()), err
 }
 
 // estimateRowBytes includes the consumer groups. A pending entry has two rows of a fixed size.

@@ -115,7 +115,8 @@ func (c *aofCursor) Advance(
 	opened := false
 	err = c.n.group.WhileStateIsOpen(ctx, func(ctx context.Context) error {
 		opened = true
-		return c.Cursor.Advance(v, room.Bytes, room.Version, func(write func(io.Writer) error) error {
+		file := psyncserver.File{Bytes: room.FileBytes, Room: room.Bytes, Version: room.Version}
+		return c.Cursor.Advance(v, file, func(write func(io.Writer) error) error {
 			return use(func(w io.Writer) error { return write(migrate.UntilDone(ctx, w)) })
 		})
 	})

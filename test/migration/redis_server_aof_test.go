@@ -245,6 +245,22 @@ func TestAOFIsContinuedAfterStopAndTakenByLastRelease(t *testing.T) {
 	s.start(s.repld, appending) // Redis has only added an empty part
 }
 
+func TestDeletedDataLeavesAOF(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	_, c := s.start(s.repld, appending)
+	addBallast(t, c, 64<<10)
+	fillList := "RPUSH k" + strings.Repeat(" "+strings.Repeat("v", 1000), 200)
+	for _, x := range [][2]string{
+		{"SETRANGE k 200000 v", "DEL k"},
+		{fillList, "LTRIM k 0 60"},
+		{fillList + "\nMOVE k 1", "SWAPDB 1 2"},
+	} {
+		runCommands(c, x[0]+"\nSET erased 1\nSAVE\n"+x[1]+"\nDEL erased")
+		s.shell("redis-cli -n 2 FLUSHDB; while grep -aq erased " + aofBase + "; do sleep 0.05; done")
+	}
+}
+
 func TestStandbyAppendsToItsAOF(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

@@ -17,6 +17,15 @@ type Cursor struct {
 	state   pinnedState
 	readTo  wal.Position
 	touched *changeSet // between state and readTo
+
+	removedBytes int64 // about how much of the file is data that its deltas have deleted
+}
+
+// File describes the file of a [Cursor].
+type File struct {
+	Bytes   int64       // its size
+	Room    int64       // the limit of [Cursor.ReadLog]
+	Version rdb.Version // of its base
 }
 
 // maxCursorBytes limits the names of the changes that a [Cursor] holds in memory.
@@ -59,11 +68,9 @@ func (c *Cursor) ReadLog(to wal.Position, limit int64) error {
 }
 
 // Advance pins v, which it takes over, and calls use with a function that writes the delta up to
-// there. That gives the same bytes at each call, and fails if they need a newer Redis than version.
-// Nothing makes them atomic. limit is that of [Cursor.ReadLog].
-func (c *Cursor) Advance(
-	v View, limit int64, version rdb.Version, use func(write func(io.Writer) error) error,
-) error {
+// there. That gives the same bytes at each call, and fails if they need a newer Redis than the
+// base, or if half of the file would be deleted data. Nothing makes them atomic.
+func (c *Cursor) Advance(v View, f File, use func(write func(io.Writer) error) error) error {
 	next, err := pinView(v)
 	if err != nil {
 		return err
@@ -71,19 +78,28 @@ func (c *Cursor) Advance(
 	was := c.state
 	defer was.Close()
 	c.state = next
-	if err := c.ReadLog(next.at, limit); err != nil {
+	if err := c.ReadLog(next.at, f.Room); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoDelta, err)
 	}
 	touched := c.touched
 	c.touched = newChangeSet()
+	flushed, err := touched.estimateFlushedBytes(was)
+	if err != nil {
+		return err
+	}
+	removedBefore := c.removedBytes + flushed
 	return use(func(w io.Writer) error {
 		out := newCommandWriter(bufio.NewWriterSize(w, chunkBytes))
 		out.toFile = true
 		if err := sendDelta(out, was, next, touched); err != nil {
 			return err
 		}
-		if out.needs > version {
+		if out.needs > f.Version {
 			return fmt.Errorf("%w: the changes need a newer Redis than the base", ErrNoDelta)
+		}
+		c.removedBytes = removedBefore + out.removedBytes
+		if c.removedBytes > f.Bytes/2 {
+			return fmt.Errorf("%w: half of the file is deleted data", ErrNoDelta)
 		}
 		return out.w.Flush()
 	})

@@ -113,6 +113,13 @@ func (s *delta) sendKey(key []byte, prevDB int) error {
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}
+	if s.out.toFile {
+		removed, err := collection.EstimateRemovedBytes(s.prev, key, was, is)
+		if err != nil {
+			return err
+		}
+		s.out.removedBytes += removed
+	}
 	switch same := was.Type == is.Type && bytes.Equal(was.Value, is.Value) && len(s.patch.Changed[is.Rows]) == 0; {
 	case same && is.Type != kv.TypeStream:
 		// Streams are excluded because their consumer groups are in separate rows.

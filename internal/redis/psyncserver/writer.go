@@ -19,8 +19,9 @@ type commandWriter struct {
 	err    error
 
 	// toFile leaves out MULTI, and the options that Redis 5 lacks.
-	toFile bool
-	needs  rdb.Version // of the oldest Redis that knows the commands so far, or 0 for any
+	toFile       bool
+	needs        rdb.Version // of the oldest Redis that knows the commands so far, or 0 for any
+	removedBytes int64       // with toFile, about how much data the commands for keys have deleted
 }
 
 const chunkBytes = 64 << 10

@@ -51,6 +51,8 @@ type appendable struct {
 type Room struct {
 	Bytes   int64       // until the AOF has doubled, or the disk is short; 0 if it needs a rewrite
 	Version rdb.Version // the commands must not need a newer Redis than this does
+
+	FileBytes int64 // the present size of the AOF
 }
 
 // Room describes the AOF as of the last call of another method.
@@ -69,7 +71,7 @@ func (f *Files) Room() Room {
 		return Room{}
 	}
 	left := min(2*a.baseBytes-a.file.Size, f.spareBytes(a.file)) - int64(len(openGuard))
-	return Room{Bytes: max(0, min(left, maxAppendBytes)), Version: a.version}
+	return Room{Bytes: max(0, min(left, maxAppendBytes)), Version: a.version, FileBytes: a.file.Size}
 }
 
 // spareBytes returns how much the AOF may grow, so that [spaceGuard] still admits the save of a

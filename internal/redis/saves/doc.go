@@ -4,7 +4,8 @@
 //
 // The AOF gets appends while a [Cursor] holds its state. It is rewritten for a request and at a
 // stop, and otherwise only once the cursor is lost: if the file would double or the disk is short,
-// if a rewrite is cheaper, or if the log or the state has been replaced.
+// if half of it is deleted data, if a rewrite is cheaper, or if the log or the state has been
+// replaced.
 //
 // Durability does not depend on saves, so a failed one raises an alarm and never stops writes.
 //
