@@ -34,6 +34,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/operate/hooks"
 	"repld/internal/operate/settings"
+	"repld/internal/redis/backend"
 	"repld/replicate"
 	"repld/wal"
 )
@@ -245,9 +246,8 @@ func (g *Group) PeerConnected() {
 	g.Gossip.onPeerConnected()
 }
 
-// ObserveReplyLatency records the duration of a write's reply phase. It implements
-// server.Options.OnReply.
-func (g *Group) ObserveReplyLatency(d time.Duration) { g.phases.ObserveReply(d) }
+// Latencies returns the histograms for server.Options.Latencies.
+func (g *Group) Latencies() *backend.Latencies { return &g.phases.Sessions }
 
 // SetWriteRefusal sets the error that writes receive while this node is not the active.
 func (g *Group) SetWriteRefusal(why error) { g.Seq.SetRefusalError(why) }

@@ -153,7 +153,8 @@ func (n *Node) newServers() (err error) {
 		guard: n.slotGuard(), restricted: &n.loaders.restricted, exporter: exporter{n},
 	}
 	opts.StandbyLease = n.group.StandbyLease()
-	opts.OnReply, opts.Setting = n.group.ObserveReplyLatency, n.group.Setting
+	opts.Latencies = n.group.Latencies()
+	opts.Setting = n.group.Setting
 	opts.Modules = n.group.Modules
 	opts.SubmitInternal = n.group.Seq.Submit
 	opts.AgreedTime = n.group.Voter.Clocks.At
@@ -197,6 +198,8 @@ func (n *Node) clientLoad() (clients int, load admin.NodeLoad) {
 		Commands: s.Commands, Errors: s.Errors, KeyHits: s.KeyspaceHits, KeyMisses: s.KeyspaceMisses,
 		RefusedWrites: n.server.RefusedWrites().Recent(time.Now()),
 		ClientLimit:   admin.ClientLimit{Max: limit, ByMemory: byMemory},
+		ReadLatency:   n.group.Latencies().Read.Buckets(),
+		WriteLatency:  n.group.Latencies().Write.Buckets(),
 	}
 }
 

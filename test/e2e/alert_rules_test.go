@@ -33,7 +33,7 @@ func TestAlertRules(t *testing.T) {
 			t.Errorf("%s names %d metrics", file, len(names))
 		}
 		for _, name := range names {
-			base := strings.TrimSuffix(strings.TrimSuffix(name[1], "_sum"), "_count")
+			base := regexp.MustCompile(`_(sum|count|bucket)$`).ReplaceAllString(name[1], "")
 			if !strings.Contains(string(reference), "`repld_"+base+"`") {
 				t.Errorf("%s: nodes have no metric %s", file, name[0])
 			}

@@ -87,7 +87,10 @@ func ratesBetween(before, after []nodeTotals, period time.Duration) (rates *admi
 		}
 		if !now.active || !before[i].active {
 			// A standby also counts the commands that it forwards and the records it receives.
-			now.counts = admin.LoadRates{Fsyncs: now.counts.Fsyncs, FsyncSeconds: now.counts.FsyncSeconds}
+			now.counts = admin.LoadRates{
+				Fsyncs: now.counts.Fsyncs, FsyncSeconds: now.counts.FsyncSeconds,
+				ReadLatency: now.counts.ReadLatency, WriteLatency: now.counts.WriteLatency,
+			}
 		}
 		if rates == nil {
 			rates = new(admin.LoadRates)
@@ -105,6 +108,7 @@ func totalsOf(n admin.NodeStatus) nodeTotals {
 		BlockHits: float64(l.BlockHits), BlockMisses: float64(l.BlockMisses),
 		Commits: float64(n.Commits.Count), CommitSeconds: n.Commits.Seconds,
 		Fsyncs: float64(n.Fsyncs.Count), FsyncSeconds: n.Fsyncs.Seconds,
+		ReadLatency: l.ReadLatency, WriteLatency: l.WriteLatency,
 	}}
 }
 

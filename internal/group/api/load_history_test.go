@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/base/latency"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -23,6 +24,8 @@ func TestLoadHistory(t *testing.T) {
 	const a, s, period = admin.RoleActive, admin.RoleStandby, 10 * time.Second
 	restarted := node("b", s, 5000, 900)
 	restarted.Started = now
+	serves := node("b", s, 0, 0)
+	serves.Load.WriteLatency[3] = 50
 	for _, step := range []struct {
 		name  string
 		nodes []admin.NodeStatus
@@ -34,6 +37,8 @@ func TestLoadHistory(t *testing.T) {
 		{"older active", []admin.NodeStatus{{Node: "a", Role: a}, restarted}, nil},
 		{"no answer", []admin.NodeStatus{{Node: "a", Error: "down"}, {Node: "b", Error: "down"}}, nil},
 		{"answers again", []admin.NodeStatus{node("a", a, 1e6, 1e6)}, nil},
+		{"a standby returns", []admin.NodeStatus{node("b", s, 0, 0)}, nil},
+		{"its clients", []admin.NodeStatus{serves}, &admin.LoadRates{WriteLatency: latency.Buckets{3: 5}}},
 	} {
 		if got := record(period, step.nodes...); (got == nil) != (step.want == nil) || got != nil && *got != *step.want {
 			t.Errorf("%s: got %+v, want %+v", step.name, got, step.want)

@@ -300,12 +300,7 @@ func (rp *Reporter) fillResourceStatus(s *admin.NodeStatus) {
 	}
 	log := rp.Store.Log.Stats()
 	s.Fsyncs = admin.Timing{Count: log.Syncs, Seconds: log.SyncTime.Seconds()}
-	for _, phase := range rp.Phases.Stats() {
-		if phase.Name != "reply" { // the other phases are measured once per frame
-			s.Commits.Count = max(s.Commits.Count, phase.Count)
-			s.Commits.Seconds += phase.Sum.Seconds()
-		}
-	}
+	s.Commits.Count, s.Commits.Seconds = rp.Phases.Commits()
 }
 
 // checkpointStatus returns the status of the checkpoint ring, or nil if it is unused.

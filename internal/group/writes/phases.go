@@ -1,37 +1,40 @@
 package writes
 
 import (
+	"math"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	dto "github.com/prometheus/client_model/go"
 
+	"repld/internal/base/latency"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
 // A phase is a stage of the write path on the active. The phases are consecutive, so their totals
-// show the bottleneck. All but the last are measured once per frame, from its oldest record.
+// show the bottleneck. The first and the last are measured once per batch of a connection, and the
+// others once per frame, from its oldest record.
 type phase int
 
 const (
-	phaseQueue  phase = iota // waiting for the previous frame or the group-commit delay
-	phaseEncode              // checksum and compression
-	phaseSync                // write and fsync of the local log
+	phaseExecute phase = iota // from the arrival of the request until its record is appended
+	phaseQueue                // waiting for the previous frame or the group-commit delay
+	phaseEncode               // checksum and compression
+	phaseSync                 // write and fsync of the local log
 	// Until committed: 0 without sync standbys, short if they are equally fast.
 	phaseReplicate
 	phaseApply // until applied to the state
-	// Until the reply is passed to the kernel; once per batch of a connection.
-	phaseReply
+	phaseReply // until the reply is passed to the kernel
 	phaseCount
 )
 
-var phaseNames = [phaseCount]string{"queue", "encode", "fsync", "replicate", "apply", "reply"}
+var phaseNames = [phaseCount]string{"execute", "queue", "encode", "fsync", "replicate", "apply", "reply"}
 
 // Phases holds the latency histograms and tracks the frames in flight.
 type Phases struct {
-	histograms [phaseCount]prometheus.Histogram
+	Sessions   backend.Latencies // the server fills them
+	histograms [phaseCount]*latency.Histogram
 
 	mu struct {
 		sync.Mutex
@@ -45,19 +48,18 @@ type frameTimestamps struct {
 	committed time.Time // zero until committed
 }
 
+// NewPhases returns empty histograms.
 func NewPhases() *Phases {
 	p := new(Phases)
-	for i := range p.histograms {
-		p.histograms[i] = prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "repld_write_phase_seconds", Help: "duration of each write phase on the active: queue, encode, fsync, replicate and apply per frame, reply per batch of a connection",
-			// To 5 s.
-			ConstLabels: prometheus.Labels{"phase": phaseNames[i]}, Buckets: prometheus.ExponentialBuckets(10e-6, 2, 20),
-		})
+	for i := phaseQueue; i < phaseReply; i++ {
+		p.histograms[i] = new(latency.Histogram)
 	}
+	p.histograms[phaseExecute] = &p.Sessions.Execute
+	p.histograms[phaseReply] = &p.Sessions.Reply
 	return p
 }
 
-func (p *Phases) observe(i phase, d time.Duration) { p.histograms[i].Observe(max(d, 0).Seconds()) }
+func (p *Phases) observe(i phase, d time.Duration) { p.histograms[i].Observe(d, 1) }
 
 // ObserveFrame implements wal.WriterOptions.OnFrame.
 func (p *Phases) ObserveFrame(f wal.FrameTimes) {
@@ -110,44 +112,53 @@ func (p *Phases) DropInflight() {
 	p.mu.flight = nil
 }
 
-// ObserveReply implements server.Options.OnReply.
-func (p *Phases) ObserveReply(d time.Duration) { p.observe(phaseReply, d) }
-
 // Collect sends the histograms to out.
 func (p *Phases) Collect(out chan<- prometheus.Metric) {
-	for _, h := range p.histograms {
-		out <- h
+	phases := prometheus.NewDesc("repld_write_phase_seconds",
+		"duration of each write phase on the active: execute and reply per batch of a connection, queue, encode, fsync, replicate and apply per frame",
+		[]string{"phase"}, nil)
+	for i, h := range p.histograms {
+		out <- histogramMetric(phases, h, phaseNames[i])
 	}
+	out <- histogramMetric(prometheus.NewDesc("repld_read_duration_seconds",
+		"time from the arrival of a client's read to its reply, without the wait of a blocking command",
+		nil, nil), &p.Sessions.Read)
+	out <- histogramMetric(prometheus.NewDesc("repld_write_duration_seconds",
+		"time from the arrival of a client's write to its reply, without the wait of a blocking command",
+		nil, nil), &p.Sessions.Write)
+}
+
+func histogramMetric(desc *prometheus.Desc, h *latency.Histogram, labels ...string) prometheus.Metric {
+	counts := h.Buckets()
+	cumulative := make(map[float64]uint64, latency.Bounded)
+	var below uint64
+	for i, n := range counts[:latency.Bounded] {
+		below += uint64(n)
+		// Doubling is exact, unlike Duration.Seconds, and the bounds are the values of a label.
+		cumulative[math.Ldexp(latency.Bound(0).Seconds(), i)] = below
+	}
+	return prometheus.MustNewConstHistogram(desc, uint64(counts.Total()), h.Seconds(), cumulative, labels...)
+}
+
+// Commits returns the number of frames, and their total time from the queue until they are applied.
+func (p *Phases) Commits() (count uint64, seconds float64) {
+	for _, h := range p.histograms[phaseQueue:phaseReply] {
+		count = max(count, uint64(h.Buckets().Total()))
+		seconds += h.Seconds()
+	}
+	return count, seconds
 }
 
 // Stats returns the phase statistics that INFO shows.
 func (p *Phases) Stats() []backend.PhaseLatency {
 	out := make([]backend.PhaseLatency, 0, phaseCount)
 	for i, h := range p.histograms {
-		var m dto.Metric
-		if h.Write(&m) != nil {
-			continue // cannot happen for a histogram without labels
-		}
-		s := backend.PhaseLatency{Name: phaseNames[i], Count: m.Histogram.GetSampleCount(), Sum: time.Duration(m.Histogram.GetSampleSum() * float64(time.Second))}
-		s.P50, s.P99 = quantile(m.Histogram, 0.50), quantile(m.Histogram, 0.99)
-		out = append(out, s)
+		counts := h.Buckets()
+		out = append(out, backend.PhaseLatency{
+			Name: phaseNames[i], Count: uint64(counts.Total()),
+			Sum: time.Duration(h.Seconds() * float64(time.Second)),
+			P50: counts.Quantile(0.50), P99: counts.Quantile(0.99),
+		})
 	}
 	return out
-}
-
-// quantile interpolates within the bucket, as Prometheus' histogram_quantile does; 0 while nothing
-// was observed.
-func quantile(h *dto.Histogram, q float64) time.Duration {
-	if h.GetSampleCount() == 0 {
-		return 0
-	}
-	want, below, from := q*float64(h.GetSampleCount()), 0.0, 0.0
-	for _, b := range h.Bucket {
-		count, to := float64(b.GetCumulativeCount()), b.GetUpperBound()
-		if count >= want && count > below {
-			return time.Duration((from + (to-from)*(want-below)/(count-below)) * float64(time.Second))
-		}
-		below, from = count, to
-	}
-	return time.Duration(from * float64(time.Second))
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"time"
 
+	"repld/internal/base/latency"
 	"repld/internal/base/writelimit"
 )
 
@@ -28,6 +29,10 @@ type NodeLoad struct {
 	RefusedWrites []writelimit.Refusals `json:"refused_writes,omitempty"`
 	// ClientLimit is zero up to release 0.5.0.
 	ClientLimit ClientLimit `json:"client_limit,omitzero"`
+
+	// The requests of this node's clients by their duration. CONFIG RESETSTAT keeps them.
+	ReadLatency  latency.Buckets `json:"read_latency,omitzero"`
+	WriteLatency latency.Buckets `json:"write_latency,omitzero"`
 }
 
 // LoadPoint is the load of a group at one time.
@@ -50,8 +55,8 @@ type NodeLevels struct {
 	ArchiveSeconds float64 `json:"archive_seconds,omitempty"`
 }
 
-// LoadRates holds the growth per second of the counters in [NodeLoad] and [NodeStatus]. Fsyncs are
-// those of all nodes, and the rest is that of the active.
+// LoadRates holds the growth per second of the counters in [NodeLoad] and [NodeStatus]. Fsyncs and
+// latencies are those of all nodes, and the rest is that of the active.
 type LoadRates struct {
 	Commands      float64 `json:"commands,omitempty"`
 	Errors        float64 `json:"errors,omitempty"`
@@ -65,13 +70,20 @@ type LoadRates struct {
 	CommitSeconds float64 `json:"commit_seconds,omitempty"`
 	Fsyncs        float64 `json:"fsyncs,omitempty"`
 	FsyncSeconds  float64 `json:"fsync_seconds,omitempty"`
+
+	ReadLatency  latency.Buckets `json:"read_latency,omitzero"`
+	WriteLatency latency.Buckets `json:"write_latency,omitzero"`
 }
 
 func (r *LoadRates) fields() []*float64 {
-	return []*float64{
+	all := []*float64{
 		&r.Commands, &r.Errors, &r.Records, &r.KeyHits, &r.KeyMisses, &r.DiskReads, &r.BlockHits, &r.BlockMisses,
 		&r.Commits, &r.CommitSeconds, &r.Fsyncs, &r.FsyncSeconds,
 	}
+	for i := range r.ReadLatency {
+		all = append(all, &r.ReadLatency[i], &r.WriteLatency[i])
+	}
+	return all
 }
 
 // Add adds the rates of another group.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/base/latency"
 	"repld/internal/operate/admin"
 )
 
@@ -85,6 +86,14 @@ func ratio(part, whole float64) float64 {
 	return part / whole
 }
 
+// p99 returns seconds, or NaN if nothing was counted.
+func p99(b latency.Buckets) float64 {
+	if b.Total() == 0 {
+		return math.NaN()
+	}
+	return b.Quantile(0.99).Seconds()
+}
+
 // perNode returns a series for each node. A node has the same color in all charts.
 func perNode(samples []sample, value func(admin.NodeLevels) (float64, bool)) (all []series) {
 	var names []string
@@ -107,7 +116,7 @@ func loadCharts(groups ...admin.ClusterStatus) []Chart {
 	type rates = admin.LoadRates
 	samples := mergeLoad(groups)
 	commands := ofRates(func(r rates) float64 { return r.Commands })
-	write := ofRates(func(r rates) float64 { return ratio(r.CommitSeconds, r.Commits) })
+	write := ofRates(func(r rates) float64 { return p99(r.WriteLatency) })
 	cached := ofRates(func(r rates) float64 { return max(1-ratio(r.DiskReads, r.Commands), 0) })
 	memory := func(n admin.NodeLevels) (float64, bool) { return float64(n.MemoryBytes), n.MemoryBytes > 0 }
 	lag := func(n admin.NodeLevels) (float64, bool) { return float64(n.LagRecords), n.Follows }
@@ -119,9 +128,11 @@ func loadCharts(groups ...admin.ClusterStatus) []Chart {
 			{"writes", 1, ofRates(func(r rates) float64 { return r.Records })},
 			{"errors", 3, ofRates(func(r rates) float64 { return r.Errors })},
 		}}.draw(samples),
-		chartSpec{"Write latency", "mean", unitLatency, write, []series{
-			{"commit", 0, write},
-			{"fsync", 1, ofRates(func(r rates) float64 { return ratio(r.FsyncSeconds, r.Fsyncs) })},
+		chartSpec{"Latency", "p99 of writes", unitLatency, write, []series{
+			{"writes p99", 0, write},
+			{"reads p99", 1, ofRates(func(r rates) float64 { return p99(r.ReadLatency) })},
+			{"commit mean", 2, ofRates(func(r rates) float64 { return ratio(r.CommitSeconds, r.Commits) })},
+			{"fsync mean", 3, ofRates(func(r rates) float64 { return ratio(r.FsyncSeconds, r.Fsyncs) })},
 		}}.draw(samples),
 		chartSpec{"Cache hit rate", "without the disk", unitShare, cached, []series{
 			{"all", 0, cached},

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/base/latency"
 	"repld/internal/operate/admin"
 )
 
@@ -22,15 +23,15 @@ func TestLoadCharts(t *testing.T) {
 	}
 	charts := loadCharts(
 		group(sampleTime, "a", map[int]*admin.LoadRates{
-			60: {Commands: 1000}, 45: nil, 30: {Commands: 0}, 0: {Commands: 500, DiskReads: 30, Commits: 10, CommitSeconds: 0.01},
+			60: {Commands: 1000}, 45: nil, 30: {Commands: 0}, 0: {Commands: 500, DiskReads: 30, WriteLatency: latency.Buckets{3: 98}},
 		}),
-		group(sampleTime.Add(time.Hour), "b", map[int]*admin.LoadRates{60: {}, 0: {Commands: 1000, Commits: 30, CommitSeconds: 0.09}}),
+		group(sampleTime.Add(time.Hour), "b", map[int]*admin.LoadRates{60: {}, 0: {Commands: 1000, WriteLatency: latency.Buckets{8: 2}}}),
 	)
 	var values []string
 	for _, c := range charts {
 		values = append(values, c.Value)
 	}
-	if want := []string{"1,500", "2.50 ms", "98%", "1.5 GiB", noValue, "2 s"}; !slices.Equal(values, want) {
+	if want := []string{"1,500", "1.92 ms", "98%", "1.5 GiB", noValue, "2 s"}; !slices.Equal(values, want) {
 		t.Errorf("got %q, want %q", values, want)
 	}
 	if c := charts[0]; c.Top != "2,000" || c.Since != "1 min ago" || c.Lines[0].Path != "M0.0,50.0h0M150.0,50.0 300.0,25.0h0" {

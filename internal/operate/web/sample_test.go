@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/base/latency"
 	"repld/internal/base/membudget"
 	"repld/internal/operate/admin"
 	"repld/wal"
@@ -49,6 +50,7 @@ func sampleGroup(names ...string) admin.ClusterStatus {
 			Commands: commands, Records: noisy(0.3*commands, 0.04), Errors: 2, DiskReads: commands * noisy(0.006+0.05*peak, 0.2),
 			KeyHits: noisy(86, 0.1), KeyMisses: 14, BlockHits: noisy(70-35*peak, 0.08), BlockMisses: 30,
 			Commits: 1000, CommitSeconds: noisy(1.2+0.55*peak, 0.04), Fsyncs: 1000, FsyncSeconds: noisy(0.62+0.1*peak, 0.04),
+			ReadLatency: latency.Buckets{3: 90, 5: noisy(10, 0.2)}, WriteLatency: latency.Buckets{7: 90, 8: 8, 9: noisy(1+2*peak, 0.1)},
 		}}
 		for i, n := range s.Nodes {
 			l := admin.NodeLevels{Node: n.Node, Follows: i > 0, MemoryBytes: uint64(noisy((2.9+0.3*peak)/(1+0.22*float64(i)), 0.006) * (1 << 30))}

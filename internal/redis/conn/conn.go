@@ -40,6 +40,8 @@ type Conn struct {
 	released          bool          // it has just done so
 	partialSince      time.Time     // start of the incomplete request; zero if none
 	received          int           // bytes received since partialSince
+	// When the [ioBatch] that resumes the connection has run; zero once that has been used.
+	batchRanAt time.Time
 }
 
 // Start serves the connection, and calls onClose when it and its session have been closed.
@@ -299,6 +301,7 @@ func (c *Conn) dropOutput() {
 // clearOutput forgets output that was sent.
 func (c *Conn) clearOutput() {
 	if c.sent > 0 {
+		c.session.OutputSent(c.takeIOTime())
 		c.session.ClearOutput()
 		c.sent = 0
 	}
@@ -350,8 +353,24 @@ func (c *Conn) read() bool {
 }
 
 func (c *Conn) recordRead(n int) {
+	if n == 0 {
+		c.batchRanAt = time.Time{}
+		return
+	}
+	c.session.InputArrived(c.takeIOTime())
 	c.received += n
 	c.sched.opts.Stats.NetInput.Add(uint64(n))
+}
+
+// takeIOTime returns the time of the read or write that has just ended. Those of a batch share one
+// reading of the clock.
+func (c *Conn) takeIOTime() time.Time {
+	at := c.batchRanAt
+	if at.IsZero() {
+		return time.Now()
+	}
+	c.batchRanAt = time.Time{}
+	return at
 }
 
 // clearWakeDeadline clears the deadline that was set to wake the Conn.

@@ -75,6 +75,8 @@ func (s *echoSession) Close()                  {}
 func (s *echoSession) Input() *resp.Reader     { return s.in }
 func (s *echoSession) Output() []byte          { return s.out }
 func (s *echoSession) ClearOutput()            { s.out = nil }
+func (s *echoSession) InputArrived(time.Time)  {}
+func (s *echoSession) OutputSent(time.Time)    {}
 func (s *echoSession) OutputQueued() time.Time { return time.Time{} }
 func (s *echoSession) AcceptsPush() bool       { return s.acceptsPush }
 func (s *echoSession) HasPushRequest() bool    { return s.pushRequested && !s.acceptsPush }

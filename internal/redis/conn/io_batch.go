@@ -71,8 +71,13 @@ func (b *ioBatch) due(delay time.Duration) bool {
 
 // run performs the reads or writes, and then calls next for each connection.
 func (b *ioBatch) run(next func(c *Conn)) {
+	if len(b.conns) == 0 {
+		return
+	}
 	b.calls.Do(func(i, n int, err error) { b.conns[i].n, b.conns[i].err = n, err })
+	now := time.Now()
 	for i, c := range b.conns {
+		c.batchRanAt = now
 		next(c)
 		b.conns[i] = nil
 	}
@@ -97,6 +102,9 @@ func (c *Conn) afterWrite() {
 	defer c.recoverPanic()
 	if c.err == nil {
 		c.recordWrite()
+	}
+	if c.sent < len(c.session.Output()) {
+		c.batchRanAt = time.Time{} // the rest leaves later
 	}
 	if c.send() {
 		c.runUntilWait(false, nil)

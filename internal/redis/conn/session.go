@@ -42,12 +42,16 @@ type Session interface {
 
 	// Input returns the reader that takes received bytes.
 	Input() *resp.Reader
+	// InputArrived is called after bytes were added to Input, with the time of their read.
+	InputArrived(at time.Time)
 	// Output returns the replies to send.
 	Output() []byte
 	// TakeOutput is like Output, but transfers ownership of the bytes to the caller.
 	TakeOutput() []byte
 	// OutputCharge returns the charge for the output, which passes to its new owner too.
 	OutputCharge() *membudget.Charge
+	// OutputSent is called before ClearOutput with the time when the output was sent or queued.
+	OutputSent(at time.Time)
 	// ClearOutput drops the output after it was sent or queued.
 	ClearOutput()
 	// OutputQueued is called when push messages can no longer overtake the output. It returns until

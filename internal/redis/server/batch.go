@@ -17,6 +17,7 @@ type batchEntry struct {
 	quiet        bool  // the client wants no reply
 	local        bool  // executed without accessing the state
 	effects      bool  // put effects into the log
+	endsWrites   bool  // is the EXEC of a transaction with a write
 	receipt      bool  // is answered with a receipt
 	mayBlock     bool  // may block on a key
 	timedOut     bool  // has blocked, and runs once more to find the stored result of its id

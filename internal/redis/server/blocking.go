@@ -88,12 +88,15 @@ func (b *blocker) retry(seq backend.Sequence, key string) (result backend.Attemp
 		k.mu.over = result == backend.Served
 	}()
 	s.clock.read()
+	began := s.clock.now
 	b.foundNothing = false
 	s.out.Truncate(s.submission.base)
 	s.runCommand(&s.batch.entries[0])
 	if b.foundNothing && s.submission.panicked == nil {
 		return backend.FoundNothing
 	}
+	s.timer.endWait(began)
+	s.timer.endExecution(s.clock.mark)
 	return backend.Served
 }
 

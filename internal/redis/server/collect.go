@@ -52,6 +52,7 @@ func (s *Session) collectBatch() {
 			case "multi":
 				open = open || s.accepts(&e)
 			case "exec":
+				s.batch.entries[len(s.batch.entries)-1].endsWrites = open && writes
 				s.batch.needsSequencer = s.batch.needsSequencer || open && (writes || s.tx.watching)
 				if s.tx.unbatched {
 					return // it may change which commands are allowed next

@@ -42,6 +42,7 @@ type heldBatch struct {
 	epoch       wal.Epoch
 	output      []byte
 	uncommitted []heldReply // the replies in output that depend on the result
+	requests    []timedRequests
 	wroteRecord bool
 	recordBytes int
 }
@@ -122,6 +123,7 @@ func (h *heldBatches) holdSubmission() {
 	sub.inFlight = false
 	s.out.Reset(keepOutput)
 	s.finishBatch()
+	h.queue[len(h.queue)-1].requests = s.timer.takeUnsent()
 }
 
 // SubmitAhead implements [conn.Session].
@@ -155,6 +157,7 @@ func (h *heldBatches) release(committed bool) {
 	h.recordBytes -= b.recordBytes
 	s.memory.unapplied -= b.recordBytes
 	s.memory.settleRecords()
+	s.timer.settled = append(s.timer.settled, b.requests...)
 	if b.result.arrived.Load() {
 		s.lastWrite = forward.LastWritePos{Epoch: b.epoch, LSN: b.result.LSN}
 		s.submission.resultTime = b.result.at

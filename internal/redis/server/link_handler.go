@@ -180,6 +180,7 @@ func (h *linkHandler) serveMessage(ctx context.Context) error {
 		return h.serveQuery(*query)
 	}
 	h.mayHaveExecuted = true
+	h.s.InputArrived(time.Now())
 	h.loadClientState(r)
 	if refusal := h.loadUser(r.Rights); refusal != nil {
 		h.refusal = refusal.Error()
@@ -379,6 +380,7 @@ func (h *linkHandler) answer() error {
 	s := h.s
 	s.memory.stall.setServing(false)
 	err := h.link.Answer(forward.AnswerHeader{Last: s.lastWrite, Lengths: h.lengths, Refusal: h.refusal}, s.out.Bytes())
+	s.OutputSent(time.Now())
 	s.ClearOutput()
 	s.resetBatch() // the link may now be idle for long
 	s.memory.settleInput()

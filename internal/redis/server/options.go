@@ -135,9 +135,8 @@ type Options struct {
 	Saves *saves.Saver
 	// Directives are further read-only parameters of CONFIG GET.
 	Directives map[string]string
-	// OnReply is called with the time between the Backend's result for a batch and the handoff of
-	// its replies to the kernel. It must not block, and may be nil.
-	OnReply func(time.Duration)
+	// Latencies receives the durations of requests. By default nothing reads them.
+	Latencies *backend.Latencies
 	// OnPanic is called after a panic closed one session; for tests and metrics. May be nil.
 	OnPanic func(value any)
 	// Logger receives log output. By default it is discarded.
@@ -166,6 +165,9 @@ func (o *Options) EnsureDefaults() {
 	}
 	if o.StateVersion == nil {
 		o.StateVersion = func() int { return 0 }
+	}
+	if o.Latencies == nil {
+		o.Latencies = new(backend.Latencies)
 	}
 	if o.SocketMode == 0 {
 		o.SocketMode = 0o660

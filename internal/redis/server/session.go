@@ -109,6 +109,7 @@ type Session struct {
 	streamed  *commands.StreamedArray // the streamed reply in progress
 	published publications
 	clock     commandClock
+	timer     requestTimer
 	long      longWork
 	call      call
 
@@ -149,6 +150,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.subscriptions = subscriptions{srv: srv, client: &s.info, pushes: &s.pushes}
 	s.tracker = tracker{srv: srv, client: &s.info, pushes: &s.pushes, reads: &s.reads}
 	s.published = publications{srv: srv}
+	s.timer = requestTimer{srv: srv}
 	s.clock = commandClock{srv: srv, call: &s.call.Call}
 	s.reads = committedReader{srv: srv, call: &s.call.Call, clock: &s.clock, long: &s.long}
 	s.fwd = forwarder{s: s, links: srv.links.NewClient(id), retry: srv.retries.NewWaiter()}
@@ -187,14 +189,12 @@ func (s *Session) TakeOutput() []byte {
 func (s *Session) ClearOutput() {
 	if len(s.held.settled) > 0 {
 		s.held.clearSettled()
+		s.timer.settled = s.timer.settled[:0]
 	} else if !s.held.pending() { // otherwise it has the replies of a batch in flight
 		s.out.Reset(s.keptOutput())
+		s.timer.unsent = s.timer.unsent[:0]
 	}
 	s.memory.settleOutput()
-	if s.submission.resultTime != 0 {
-		s.srv.opts.OnReply(time.Since(s.srv.started) - s.submission.resultTime)
-		s.submission.resultTime = 0
-	}
 }
 
 // ResultReady returns a channel that is signaled once each time Step returns Waiting.
@@ -406,6 +406,7 @@ func (s *Session) AbandonSubmission() {
 
 // finishBatch ends the batch.
 func (s *Session) finishBatch() {
+	s.timeBatch()
 	s.order.endBatch()
 	s.long.endBatch()
 	s.reads.close()

@@ -42,7 +42,7 @@ type submission struct {
 
 	doneCh chan struct{} // signaled once for each result
 	result *result
-	// When the result for the unsent output arrived; zero if there is none or OnReply is nil.
+	// When the result for the unsent output arrived; zero if there is none.
 	resultTime time.Duration
 	onResult   func() // notifies the connection of a result; may be nil
 
@@ -66,9 +66,7 @@ func newResult(sub *submission) *result {
 	r := &result{}
 	r.done = func(lsn wal.LSN, err error) {
 		r.LSN, r.err = lsn, err
-		if srv := sub.s.srv; srv.opts.OnReply != nil {
-			r.at = time.Since(srv.started)
-		}
+		r.at = time.Since(sub.s.srv.started)
 		r.arrived.Store(true)
 		sub.signal()
 	}
@@ -192,6 +190,7 @@ func (sub *submission) evaluate(seq backend.Sequence) error {
 			s.batch.deferRest()
 		}
 	}
+	s.timer.endExecution(s.clock.mark)
 	if len(s.batch.entries) == 0 {
 		return errNothingExecuted
 	}

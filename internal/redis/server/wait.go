@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"repld/internal/redis/backend"
 	"repld/internal/redis/conn"
@@ -63,6 +64,9 @@ func (b *blocker) beginWait(kind waitKind) (w *wait, ctx context.Context, end fu
 
 // markBlocked shows w to other goroutines, and watches the client meanwhile.
 func (b *blocker) markBlocked(w *wait) {
+	if w.kind != waitForResume { // the client has not asked for a pause
+		b.s.timer.beginWait()
+	}
 	b.s.presence.Watch()
 	b.wait.Store(w)
 	if b.s.presence.Left() { // endWait may have found no wait
@@ -70,7 +74,10 @@ func (b *blocker) markBlocked(w *wait) {
 	}
 }
 
-func (b *blocker) markUnblocked() { b.wait.Store(nil) }
+func (b *blocker) markUnblocked() {
+	b.wait.Store(nil)
+	b.s.timer.endWait(time.Now())
+}
 
 // endWait ends the wait in progress, if any, because the connection ends. Any goroutine may call
 // it.
