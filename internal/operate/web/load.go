@@ -121,7 +121,6 @@ func loadCharts(groups ...admin.ClusterStatus) []Chart {
 	memory := func(n admin.NodeLevels) (float64, bool) { return float64(n.MemoryBytes), n.MemoryBytes > 0 }
 	lag := func(n admin.NodeLevels) (float64, bool) { return float64(n.LagRecords), n.Follows }
 	jobs := highest(func(n admin.NodeLevels) (float64, bool) { return n.BacklogSeconds, true })
-	oldest := func(n admin.NodeLevels) (float64, bool) { return max(n.BacklogSeconds, n.ArchiveSeconds), true }
 	return []Chart{
 		chartSpec{"Commands", "per second", unitCount, commands, []series{
 			{"all", 0, commands},
@@ -141,9 +140,10 @@ func loadCharts(groups ...admin.ClusterStatus) []Chart {
 		}}.draw(samples),
 		chartSpec{"Memory", "largest node", unitBytes, highest(memory), perNode(samples, memory)}.draw(samples),
 		chartSpec{"Replication lag", "records", unitCount, highest(lag), perNode(samples, lag)}.draw(samples),
-		chartSpec{"Background backlog", "oldest work", unitAge, highest(oldest), []series{
+		// The archive is not in the headline, because it normally waits for its interval.
+		chartSpec{"Background backlog", "expiry and cleanup", unitAge, jobs, []series{
 			{"expiry and cleanup", 0, jobs},
-			{"archive", 1, highest(func(n admin.NodeLevels) (float64, bool) { return n.ArchiveSeconds, n.Archives })},
+			{"not yet archived", 1, highest(func(n admin.NodeLevels) (float64, bool) { return n.ArchiveSeconds, n.Archives })},
 		}}.draw(samples),
 	}
 }

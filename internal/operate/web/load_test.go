@@ -1,6 +1,10 @@
 package web
 
 import (
+	"encoding/hex"
+	"math"
+	"os"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -15,7 +19,7 @@ func TestLoadCharts(t *testing.T) {
 		s.Time = now
 		for age := 60; age >= 0; age-- {
 			if rates, ok := points[age]; ok {
-				levels := admin.NodeLevels{Node: node, MemoryBytes: 3 << 29, BacklogSeconds: 2}
+				levels := admin.NodeLevels{Node: node, MemoryBytes: 3 << 29, BacklogSeconds: 2, Archives: true, ArchiveSeconds: 8.5}
 				s.Load = append(s.Load, admin.LoadPoint{Time: now.Add(-time.Duration(age) * time.Second), Rates: rates, Nodes: []admin.NodeLevels{levels}})
 			}
 		}
@@ -39,5 +43,33 @@ func TestLoadCharts(t *testing.T) {
 	}
 	if lag := charts[4]; len(lag.Lines) > 0 {
 		t.Errorf("lag without a standby: %+v", lag)
+	}
+}
+
+// Most charts have up to four lines, whose colors must be far apart in both themes.
+func TestColorsOfLinesDiffer(t *testing.T) {
+	css, err := os.ReadFile("page.css")
+	if err != nil {
+		t.Fatal(err)
+	}
+	themes := regexp.MustCompile(`--c0: #(\w+); --c1: #(\w+); --c2: #(\w+); --c3: #(\w+);`).FindAllStringSubmatch(string(css), -1)
+	if len(themes) != 2 {
+		t.Fatalf("%d themes", len(themes))
+	}
+	for _, theme := range themes {
+		colors := theme[1:]
+		for i, color := range colors {
+			for _, other := range colors[:i] {
+				a, _ := hex.DecodeString(color)
+				b, _ := hex.DecodeString(other)
+				var distance float64
+				for channel := range 3 {
+					distance = math.Hypot(distance, float64(a[channel])-float64(b[channel]))
+				}
+				if distance < 110 {
+					t.Errorf("#%s and #%s are only %.0f apart", color, other, distance)
+				}
+			}
+		}
 	}
 }
