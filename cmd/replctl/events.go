@@ -25,9 +25,9 @@ func (a *app) eventsCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "events", Short: "Show a node's event journal",
 		Long: `Show the events of one node: role changes, epochs, sync set changes, alarms, refusals, repairs,
-operator actions, hooks, starts and stops. Each node has its own journal, which is limited in size
-and keeps the newest events across restarts. -o json prints one object per line, and -o yaml one
-document per event.
+operator actions, destructive commands of clients, hooks, starts and stops. Each node has its own
+journal, which is limited in size and keeps the newest events across restarts. -o json prints one
+object per line, and -o yaml one document per event.
 
 Use --dir to read the files of a stopped node. The exit code is 0, 1 if the node is unreachable, or
 6 if some lines are damaged (the other lines are still shown).`,

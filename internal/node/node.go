@@ -155,6 +155,7 @@ func (n *Node) newServers() (err error) {
 	opts.StandbyLease = n.group.StandbyLease()
 	opts.Latencies = n.group.Latencies()
 	opts.Setting = n.group.Setting
+	opts.OnAudited = n.recordCommand
 	opts.Modules = n.group.Modules
 	opts.SubmitInternal = n.group.Seq.Submit
 	opts.AgreedTime = n.group.Voter.Clocks.At

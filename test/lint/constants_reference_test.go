@@ -52,8 +52,8 @@ Each node records these kinds of events in its [journal](../operating/monitoring
 ~replctl events --kind KIND~ selects them.
 
 The journal is in ~DATA/events/~, with one checksummed line of JSON for each event. It keeps the
-newest events in two files of at most 2 MiB, and those of the kind ~audit~ in two more. The node
-does not wait for these writes, so a power failure can lose the last events.
+newest events in two files of at most 2 MiB, and those of the kinds ~audit~ and ~command~ in two
+more each. The node does not wait for these writes, so a power failure can lose the last events.
 
 | Kind | Meaning |
 |---|---|

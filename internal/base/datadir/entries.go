@@ -85,7 +85,7 @@ var Entries = []Entry{
 	{OfNode, RedisSerialPrefix + "*", Marker, Ignored, Kept,
 		"Its changing name reveals a copy that was unpacked over the directory"},
 	{OfNode, Events, Directory, Ignored, MovedAside,
-		"The event journal, with operator actions in separate files"},
+		"The event journal, with operator actions and clients' commands in separate files"},
 	{OfNode, Drill, Directory, Ignored, MovedAside,
 		"The fork of a running drill"},
 	{OfNode, FormerDataNode, Directory, Ignored, MovedAside,

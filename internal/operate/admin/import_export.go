@@ -216,7 +216,13 @@ func HandleExport(s *Server, save func(context.Context, ExportRequest, io.Writer
 			req.Progress = func(percent float64) { pieces.percent = percent }
 			_, _ = io.WriteString(w, progressMagic) // the next write fails too
 		}
+		done := func(error) {}
+		// A standby that asks the active records its own caller, or saves on a schedule.
+		if who := requestCaller(r); who.Node == "" || !req.OnlyIfActive {
+			done = s.o.record(who, PathExport, req)
+		}
 		out, err := save(r.Context(), req, file)
+		done(err)
 		if err != nil {
 			out.Error = err.Error()
 		}

@@ -11,7 +11,8 @@
 //   - Two files of at most MaxBytes each hold the newest events: events.jsonl, and
 //     events.old.jsonl, which is replaced when the first one is full.
 //   - Operator actions (Audit) go to audit.jsonl and audit.old.jsonl, so that other events cannot
-//     displace them.
+//     displace them. Clients' commands (Command) go to commands.jsonl and commands.old.jsonl, so
+//     that they displace no other events, and repetitions share an event; see [Log.RecordCommand].
 //   - A damaged line (a torn write, a flipped bit, zeros after a power cut) is skipped and counted.
 //     The lines around it are still read.
 //   - An event is synced shortly after Record returns, so the last events before a power cut may be

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -29,6 +30,7 @@ const (
 	Cleared   Kind = "alarm-cleared" // an alarm was cleared
 	Snapshot  Kind = "snapshot"      // a snapshot was taken, sent or installed
 	Audit     Kind = "audit"         // an operator made a change
+	Command   Kind = "command"       // a client sent a destructive or bulk command
 	Hook      Kind = "hook"          // a hook ended; includes its result and output
 	Security  Kind = "security"      // certificates or logins were loaded, refused or reverted
 	Verified  Kind = "verified"      // a consistency check finished or found a mismatch
@@ -49,10 +51,10 @@ type Event struct {
 
 // journalIndex returns the index in Log.j of the journal that stores e.
 func (e Event) journalIndex() int {
-	if e.Kind == Audit {
-		return 0
+	if i := slices.Index(separateKinds[:], e.Kind); i >= 0 {
+		return i
 	}
-	return 1
+	return len(separateKinds)
 }
 
 // maxText limits each string in an event, because events include messages from peers and the output

@@ -14,11 +14,17 @@ import (
 // fileNames names the current and the previous file of a journal.
 type fileNames struct{ current, old string }
 
-// Audit events have their own files, so that other events cannot displace them.
+// Two kinds of events have their own files, so that they and the others cannot displace each other.
 var (
-	eventFiles = fileNames{"events.jsonl", "events.old.jsonl"}
-	auditFiles = fileNames{"audit.jsonl", "audit.old.jsonl"}
+	separateKinds = [...]Kind{Audit, Command}
+	journalFiles  = [journalCount]fileNames{auditFiles, commandFiles, eventFiles}
+
+	commandFiles = fileNames{"commands.jsonl", "commands.old.jsonl"}
+	eventFiles   = fileNames{"events.jsonl", "events.old.jsonl"}
+	auditFiles   = fileNames{"audit.jsonl", "audit.old.jsonl"}
 )
+
+const journalCount = len(separateKinds) + 1
 
 // journal is a pair of rotating files. Only the goroutine of Run uses it.
 type journal struct {
@@ -121,11 +127,13 @@ func (j *journal) read(name string) ([]byte, error) {
 // it for a stopped node; a running node serves events from its Log.
 func Read(fs vfs.FS, dir string) (all []Event, damaged int, err error) {
 	j := &journal{fs: fs, dir: dir, limit: DefaultMaxBytes}
-	for _, name := range []string{eventFiles.old, eventFiles.current, auditFiles.old, auditFiles.current} {
-		content, rerr := j.read(name)
-		err = errors.Join(err, rerr)
-		some, bad := parse(content)
-		all, damaged = append(all, some...), damaged+bad
+	for _, files := range journalFiles {
+		for _, name := range []string{files.old, files.current} {
+			content, rerr := j.read(name)
+			err = errors.Join(err, rerr)
+			some, bad := parse(content)
+			all, damaged = append(all, some...), damaged+bad
+		}
 	}
 	return sortAndDedup(all), damaged, err
 }

@@ -65,16 +65,17 @@ func (o *Options) Validate() error {
 // Log is a node's journal. A nil *Log discards events.
 type Log struct {
 	o Options
-	j [2]journal // audit events and all others; owned by Run
+	j [journalCount]journal // indexed like journalFiles; owned by Run
 
 	mu struct { // never held during I/O
 		sync.Mutex
-		next    uint64     // number of the next event
-		queue   []Event    // not yet written
-		recent  [2][]Event // newest events, written or not; indexed like j
-		lost    uint64     // dropped events not yet reported in the journal
-		dropped uint64     // total dropped events
+		next    uint64                // number of the next event
+		queue   []Event               // not yet written
+		recent  [journalCount][]Event // newest events, written or not; indexed like j
+		lost    uint64                // dropped events not yet reported in the journal
+		dropped uint64                // total dropped events
 		changed chan struct{}
+		series  map[Series]*repetitions
 		over    bool // Run has ended
 	}
 	wake chan struct{} // capacity 1: something is queued
@@ -89,9 +90,10 @@ func Open(o Options) (*Log, error) {
 	}
 	l := &Log{o: o, wake: make(chan struct{}, 1)}
 	l.mu.changed = make(chan struct{})
+	l.mu.series = map[Series]*repetitions{}
 	var all []Event
 	var damaged int
-	for i, n := range []fileNames{auditFiles, eventFiles} {
+	for i, n := range journalFiles {
 		j := &l.j[i]
 		*j = journal{fileNames: n, fs: o.FS, dir: o.Dir, limit: o.MaxBytes}
 		for _, name := range []string{j.old, j.current} {
@@ -130,25 +132,50 @@ func (l *Log) Record(kind Kind, msg string, attrs ...slog.Attr) {
 	if l == nil {
 		return
 	}
-	e := Event{Time: l.o.Now().UTC(), Kind: kind, Msg: truncate(msg)}
+	e := newEvent(l.o.Now(), kind, msg, attrs)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.addLocked(e)
+}
+
+func newEvent(at time.Time, kind Kind, msg string, attrs []slog.Attr) Event {
+	e := Event{Time: at.UTC(), Kind: kind, Msg: truncate(msg)}
 	if len(attrs) > 0 {
 		e.Attrs = make(map[string]any, len(attrs))
 		for _, a := range attrs {
 			addAttr(e.Attrs, "", a)
 		}
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
+	return e
+}
+
+// addLocked gives e its number, and queues it if there is room.
+func (l *Log) addLocked(e Event) {
 	e.Seq = l.mu.next
 	l.mu.next++
 	l.addRecent(e)
-	if l.mu.over || len(l.mu.queue) >= l.o.Queue && (e.Kind != Audit || len(l.mu.queue) >= 2*l.o.Queue) {
-		// Audit events may use twice the queue limit.
+	if l.mu.over || len(l.mu.queue) >= l.queueLimit(e.Kind) {
 		l.mu.lost++
 		l.mu.dropped++
 		return
 	}
 	l.mu.queue = append(l.mu.queue, e)
+	l.wakeWriter()
+}
+
+// queueLimit returns the length of the queue from which events of a kind are dropped. Commands
+// leave room for other events, and all leave room for the actions of operators.
+func (l *Log) queueLimit(kind Kind) int {
+	if kind == Audit {
+		return 2 * l.o.Queue
+	}
+	if kind == Command {
+		return (l.o.Queue + 1) / 2
+	}
+	return l.o.Queue
+}
+
+func (l *Log) wakeWriter() {
 	select {
 	case l.wake <- struct{}{}:
 	default:
@@ -176,7 +203,10 @@ func (l *Log) Since(seq uint64, limit int) ([]Event, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []Event
-	left := [2]int{len(l.mu.recent[0]), len(l.mu.recent[1])}
+	var left [journalCount]int
+	for i, some := range l.mu.recent {
+		left[i] = len(some)
+	}
 	for limit == 0 || len(out) < limit {
 		newest := -1 // index of the journal with the newer event
 		for i, n := range left {
@@ -218,6 +248,7 @@ func (l *Log) LostCount() uint64 {
 func (l *Log) Run(ctx context.Context) error {
 	var trouble error
 	for {
+		due := l.recordDueRepetitions()
 		err := l.flush()
 		switch {
 		case err != nil && trouble == nil:
@@ -232,6 +263,7 @@ func (l *Log) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return l.shutdown()
 		case <-l.wake:
+		case <-due:
 		}
 	}
 }
@@ -239,7 +271,11 @@ func (l *Log) Run(ctx context.Context) error {
 // shutdown flushes and closes the journal. It only logs errors, so that they do not make the node's
 // shutdown unclean.
 func (l *Log) shutdown() error {
-	err := errors.Join(l.flush(), l.j[0].close(), l.j[1].close())
+	l.recordAllRepetitions()
+	err := l.flush()
+	for i := range l.j {
+		err = errors.Join(err, l.j[i].close())
+	}
 	if err != nil {
 		l.o.Logger.Warn("event journal not closed cleanly", "error", err)
 	}
@@ -255,7 +291,7 @@ func (l *Log) flush() error {
 	if len(batch) == 0 {
 		return nil
 	}
-	var errs [2]error
+	var errs [journalCount]error
 	for i := range l.j {
 		errs[i] = l.write(i, batch)
 	}

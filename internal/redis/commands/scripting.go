@@ -27,7 +27,7 @@ func ScriptCommands() []*Command {
 			{Name: "load", Arity: 3, Flags: NoScript | Stale | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Loads a script and stores it permanently.", Do: cmdScriptLoad, OnStandby: cmdScriptLoadOnStandby},
 			{Name: "exists", Arity: -3, Flags: NoScript | Read | HideAccess, Tips: "request_policy:all_shards response_policy:agg_logical_and", Doc: "Returns whether each script is loaded.", Do: cmdScriptExists},
 			{Name: "show", Arity: 3, Flags: NoScript | Read | HideAccess, Since: "8.0.0", Doc: "Returns the source of a loaded script.", Do: cmdScriptShow},
-			{Name: "flush", Arity: -2, Flags: NoScript | Write | HideAccess, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Removes all loaded scripts.", Do: cmdScriptFlush, OnStandby: flushScriptCache},
+			{Name: "flush", Arity: -2, Flags: NoScript | Write | HideAccess | Audited, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Removes all loaded scripts.", Do: cmdScriptFlush, OnStandby: flushScriptCache},
 			{Name: "kill", Arity: 2, Flags: NoScript | AllowBusy, Tips: "request_policy:all_shards response_policy:one_succeeded", Doc: "Stops the running script and discards its writes.", Do: cmdScriptKill},
 			HelpSubcommand(""),
 		}},

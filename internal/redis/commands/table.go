@@ -42,6 +42,7 @@ const (
 	ActiveOnly   // uses no key, but must run on the active
 	ChangesConn  // changes connection state, so a transaction with it cannot be forwarded
 	Describes    // reports the status of the group; scripts may call it although it is Unbatched
+	Audited      // deletes or changes so much that the server reports who has sent it
 )
 
 // wireFlags holds the flag names that COMMAND reports, indexed by bit.

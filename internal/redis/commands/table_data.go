@@ -23,10 +23,10 @@ func KeyCommands() []*Command {
 		{Name: "keys", Arity: 2, Flags: Read | Dangerous | Unbatched, Tips: "request_policy:all_shards nondeterministic_output_order", Since: "1.0.0", Doc: "Returns the keys that match a pattern.", Do: cmdKeys},
 		{Name: "randomkey", Arity: 1, Flags: Read | Pin | Unbatched, Tips: "request_policy:all_shards nondeterministic_output", Since: "1.0.0", Doc: "Returns a random key.", Do: cmdRandomKey},
 		{Name: "scan", Arity: -2, Flags: Read | Unbatched, Tips: "nondeterministic_output request_policy:special", Since: "2.8.0", Doc: "Iterates over the keys of the database.", Do: cmdScan},
-		{Name: "flushdb", Arity: -1, Flags: Write | Dangerous, Tips: all, Since: "1.0.0", Doc: "Deletes all keys of the database.", Do: cmdFlushDB},
-		{Name: "flushall", Arity: -1, Flags: Write | Dangerous, Tips: all, Since: "1.0.0", Doc: "Deletes all keys of all databases.", Do: cmdFlushAll},
+		{Name: "flushdb", Arity: -1, Flags: Write | Dangerous | Audited, Tips: all, Since: "1.0.0", Doc: "Deletes all keys of the database.", Do: cmdFlushDB},
+		{Name: "flushall", Arity: -1, Flags: Write | Dangerous | Audited, Tips: all, Since: "1.0.0", Doc: "Deletes all keys of all databases.", Do: cmdFlushAll},
 		{Name: "move", Arity: 3, Flags: Write | Fast, Keys: Key1, Specs: "RW access update", Since: "1.0.0", Doc: "Moves a key to another database.", Do: cmdMove},
-		{Name: "swapdb", Arity: 3, Flags: Write | Fast | Dangerous, Since: "4.0.0", Doc: "Swaps two databases.", Do: cmdSwapDB},
+		{Name: "swapdb", Arity: 3, Flags: Write | Fast | Dangerous | Audited, Since: "4.0.0", Doc: "Swaps two databases.", Do: cmdSwapDB},
 		{Name: "dbsize", Arity: 1, Flags: Read | Fast, Tips: "request_policy:all_shards response_policy:agg_sum", Since: "1.0.0", Doc: "Counts the keys of the database.", Do: cmdDBSize},
 		{Name: "kv.range", Arity: -3, Flags: Read | Unbatched, Since: "1.0.0", Doc: "Returns string keys and their values in byte order of the keys: KV.RANGE start end [LIMIT n] [REV]. The start is inclusive and the end is exclusive; - and + mean unbounded.", Do: cmdKVRange},
 		{Name: "object", Arity: -2, Flags: NoCategories, Since: "2.2.3", Doc: "Describes how values are stored.", Do: FailMissingSubcommand, Subs: []*Command{

@@ -137,6 +137,9 @@ type Options struct {
 	Directives map[string]string
 	// Latencies receives the durations of requests. By default nothing reads them.
 	Latencies *backend.Latencies
+	// OnAudited is called for each destructive or bulk command, also under the sequencer lock. It
+	// must not block, and may be nil.
+	OnAudited func(AuditedCommand)
 	// OnPanic is called after a panic closed one session; for tests and metrics. May be nil.
 	OnPanic func(value any)
 	// Logger receives log output. By default it is discarded.

@@ -120,6 +120,7 @@ func New(o Options) (*Server, error) {
 	}
 	s := &Server{opts: o, started: time.Now(), grace: closeGrace, sharedIDBase: (1 + rand.Int64N(1<<20-1)) << 32}
 	s.shared.Table, s.shared.MaxString = allCommands(), o.Limits.MaxBulk
+	s.shared.Table.Each(addAudit)
 	if o.Cluster != nil {
 		s.shared.OwnsSlot = s.ownsSlot
 		inspectSubscribersLocally(s.shared.Table)
@@ -260,6 +261,9 @@ func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 	client := &session.info
 	client.Unix = nc.RemoteAddr().Network() == "unix"
 	client.SetSocket(nc)
+	if client.Unix {
+		session.audit.socket = nc
+	}
 	client.TrackingInfo = session.tracker.describe
 	switch {
 	case s.active == nil:

@@ -108,6 +108,7 @@ type Session struct {
 	miss      *kv.Miss                // to fetch before the batch runs
 	streamed  *commands.StreamedArray // the streamed reply in progress
 	published publications
+	audit     auditor
 	clock     commandClock
 	timer     requestTimer
 	long      longWork
@@ -157,6 +158,7 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.router = router{s: s, retry: srv.retries.NewWaiter()}
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
 	s.tx.s, s.uploads.s, s.held.s = s, s, s
+	s.audit.s = s
 	s.order = subscribeOrder{srv: srv, batch: &s.batch, identity: &s.identity}
 	s.long = longWork{s: s, onLong: s.long.handle}
 	s.submission.init(s)

@@ -203,6 +203,7 @@ func (sub *submission) runAsRecord(e *batchEntry) error {
 	sub.current = e
 	db, published := s.call.DB, len(s.published.messages)
 	err := sub.seq.Record(s.clock.wall, sub.recordFn)
+	s.audit.endRecord(err == nil)
 	if err != nil {
 		e.effects, s.call.DB, s.published.messages = false, db, s.published.messages[:published]
 		if s.blocker.stillBlocked() {

@@ -66,7 +66,7 @@ func serverCommands() []*commands.Command {
 		{Name: "info", Arity: -1, Flags: quiet | commands.Dangerous | commands.Unbatched | commands.Describes, Tips: "nondeterministic_output request_policy:all_shards response_policy:special", Since: "1.0.0", Doc: "Describes the server.", Do: withSession(cmdInfo)},
 		{Name: "config", Arity: -2, Flags: commands.NoCategories, Since: "2.0.0", Doc: "Settings.", Do: commands.FailMissingSubcommand, Subs: []*commands.Command{
 			{Name: "get", Arity: -3, Flags: admin, Doc: "Returns settings.", Do: withSession(cmdConfigGet)},
-			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Unbatched, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next restart. notify-keyspace-events and json-enabled are persistent and apply to all nodes.", Do: withSession(cmdConfigSet)},
+			{Name: "set", Arity: -4, Flags: admin | commands.Blocking | commands.Unbatched | commands.Audited, Tips: "request_policy:all_nodes response_policy:all_succeeded", Doc: "Changes settings until the next restart. notify-keyspace-events and json-enabled are persistent and apply to all nodes.", Do: withSession(cmdConfigSet)},
 			{Name: "resetstat", Arity: 2, Flags: admin | commands.Unbatched, Doc: "Sets counters to zero.", Do: withSession(cmdConfigResetStat)},
 			{Name: "rewrite", Arity: 2, Flags: admin, Doc: "Not supported: edit the configuration file instead.", Do: withSession(cmdConfigRewrite)},
 			commands.HelpSubcommand("server"),
