@@ -27,7 +27,7 @@ jobs:
       # The later tiers create network namespaces and mount loop devices and FUSE.
       options: --privileged --init --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0 # the compatibility checks build the released commits
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -44,7 +44,7 @@ jobs:
         if: ${{ !cancelled() && github.ref == 'refs/heads/main' && steps.cache.outcome == 'success' }}
         run: find "$GOCACHE" -mindepth 2 -maxdepth 2 -mmin +120 -exec rm -rf {} +
       - if: ${{ !cancelled() && steps.trim.outcome == 'success' }}
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v5
         with:
           path: |
             /go/build-cache

@@ -22,7 +22,7 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --init --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -37,7 +37,7 @@ jobs:
       image: golang:1.26-bookworm
       options: --privileged --init --volume /dev:/dev
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
@@ -51,5 +51,5 @@ jobs:
     timeout-minutes: 20
     container: golang:1.26-bookworm
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: GOFLAGS=-buildvcs=false go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...

@@ -21,7 +21,7 @@ runs:
         echo GOCACHE=/go/build-cache >>"$GITHUB_ENV"
     # An entry cannot be replaced, so each run has its own key.
     - id: restore
-      uses: actions/cache/restore@v4
+      uses: actions/cache/restore@v5
       with:
         path: |
           /go/build-cache
