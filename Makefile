@@ -85,9 +85,10 @@ NFPM := go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
 PACKAGE_VERSION ?= $(VERSION)
 
 .PHONY: packages
-packages: ## bin/*.deb and bin/*.rpm: static binaries, user, directories, units, manual pages, completion
+packages: licenses ## bin/*.deb and bin/*.rpm: static binaries, user, directories, units, manual pages, completion, licenses
 	@rm -rf bin/root bin/*.deb bin/*.rpm
 	CGO_ENABLED=0 $(MAKE) install DESTDIR=$(CURDIR)/bin/root PREFIX=/usr LDFLAGS='-s -w -X main.version=$(PACKAGE_VERSION)'
+	@mkdir -p bin/root/usr/share/licenses && cp -R bin/licenses bin/root/usr/share/licenses/repld
 	@for kind in deb rpm; do ARCH=$$(go env GOARCH) PACKAGE_VERSION=$(PACKAGE_VERSION) $(NFPM) package --config deploy/package/nfpm.yaml --packager $$kind --target bin/ || exit 1; done
 
 # A demonstration is a test that prints its steps. Its summary stays the last line of the output.
@@ -243,7 +244,7 @@ tool_version   = $(lastword $(subst @, ,$(@D:/bin=)))
 go_install     = GOBIN=$(CURDIR)/$(@D) go install $(1)@v$(tool_version)
 
 # Compiling the linters takes minutes, so conda-forge's builds are used where micromamba is present.
-conda_install = command -v micromamba && micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge $(@F)=$(tool_version)
+conda_install = command -v micromamba && micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge $(1) $(@F)=$(tool_version)
 
 $(GOLANGCI_LINT):
 	$(conda_install) || $(call go_install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint)

@@ -3,12 +3,19 @@
 IMAGE      ?= localhost/repld:$(RELEASE)
 HELM       := bin/tools/helm@4.2.0/bin/helm
 KUBERNETES := bin/tools/kubernetes@1.34.3/bin/kubelet
+GOLICENSES := bin/tools/go-licenses@2.0.1/bin/go-licenses
+SYFT       := bin/tools/syft@1.44.0/bin/syft
 RELEASED   := $(addprefix bin/tools/repld@,0.3.0 0.4.0 0.5.0 0.6.0 0.7.0)
 DEPLOYTEST := CI=true go test $(ALL_TIERS) -count 1 -timeout 1h -v ./test/deploy -run
 
 $(HELM):
 	command -v micromamba && micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge kubernetes-helm=$(tool_version) || \
 	  $(call go_install,helm.sh/helm/v4/cmd/helm)
+# It must run the Go that builds the programs, not that of its package.
+$(GOLICENSES):
+	$(call conda_install,--no-deps) || $(call go_install,github.com/google/go-licenses/v2)
+$(SYFT):
+	$(conda_install) || $(call go_install,github.com/anchore/syft/cmd/syft)
 $(KUBERNETES):
 	micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge coredns=1.8.4 \
 	  $(foreach part,server node client,kubernetes-$(part)=$(tool_version))
@@ -23,7 +30,21 @@ $(RELEASED:=/bin/repld): bin/tools/repld@%/bin/repld:
 	tools/unpack-release.sh $(commit@$*) bin/tools/repld@$*
 	CGO_ENABLED=0 $(MAKE) -C bin/tools/repld@$* build VERSION=$*
 
-.PHONY: image manifest release test-kubernetes test-pacemaker test-vm
+.PHONY: licenses sbom image manifest release test-sbom test-kubernetes test-pacemaker test-vm
+
+# The tool fails for a module whose license is unknown or forbidden, and adds the source where the
+# license asks for it. It skips the standard library, and warns of every package with assembly.
+licenses: $(GOLICENSES) ## bin/licenses: the license notices of repld, Go and all linked modules
+	@rm -rf bin/licenses
+	GOROOT=$$(go env GOROOT) GOOS=linux $(GOLICENSES) save ./cmd/... --ignore repld \
+	  --save_path bin/licenses 2>bin/licenses.log || { cat bin/licenses.log; exit 1; }
+	@mkdir bin/licenses/go && cp LICENSE bin/licenses/ && cp "$$(go env GOROOT)/LICENSE" bin/licenses/go/
+	@chmod -R u=rwX,go=rX bin/licenses
+
+sbom: packages $(SYFT) ## bin/repld.spdx.json: the modules in the packages' binaries
+	SYFT_CHECK_FOR_APP_UPDATE=false SYFT_GOLANG_SEARCH_LOCAL_MOD_CACHE_LICENSES=true \
+	  SYFT_GOLANG_LOCAL_MOD_CACHE_DIR=$$(go env GOMODCACHE) $(SYFT) scan --quiet dir:bin/root/usr/bin \
+	  --source-name repld --source-version $(PACKAGE_VERSION) --output spdx-json=bin/repld.spdx.json
 
 image: packages ## the container image, built by Podman from the packages' binaries (IMAGE=name:tag)
 	deploy/image/build.sh bin/root/usr/bin $(IMAGE)
@@ -35,20 +56,26 @@ manifest: $(HELM) ## regenerate deploy/kubernetes.yaml from the Helm chart, and 
 	mv bin/kubernetes.yaml deploy/
 
 release: PLATFORM = linux-$(shell go env GOARCH)
-release: $(HELM) ## bin/release: binaries, packages, image, chart and checksums for this architecture
+release: $(HELM) ## bin/release: binaries, packages, images, chart, SBOM and checksums for this architecture
 	$(if $(DIRTY),$(error a release needs a clean checkout: commit the changes that git status lists))
 	rm -rf bin/release && mkdir -p bin/release
-	$(MAKE) image VERSION=$(RELEASE)
+	$(MAKE) image redis-image sbom VERSION=$(RELEASE) ENGINE=podman
 	tar -czf bin/release/repld-$(RELEASE)-$(PLATFORM).tar.gz --owner=0 --group=0 \
 	  --transform 's,^,repld-$(RELEASE)/,' LICENSE -C bin/root/usr bin share
 	podman save --quiet -o bin/release/repld-image-$(RELEASE)-$(PLATFORM).tar $(IMAGE)
+	podman save --quiet --multi-image-archive -o bin/release/repld-redis-image-$(RELEASE)-$(PLATFORM).tar \
+	  localhost/repld-redis:latest localhost/repld-redis:unprotected
+	cp bin/repld.spdx.json bin/release/repld-$(RELEASE)-$(PLATFORM).spdx.json
 	$(HELM) package deploy/helm/repld --destination bin/release
 	cp bin/*.deb bin/*.rpm deploy/kubernetes.yaml deploy/compose.yaml bin/release/
 	cd bin/release && sha256sum -- * >../SHA256SUMS && mv ../SHA256SUMS .
 
+test-sbom: sbom ## compare the SBOM with the binaries
+	SBOM=$(CURDIR)/bin/repld.spdx.json $(DEPLOYTEST) TestSBOM
+
 test-kubernetes: $(HELM)
-# Only the tests of test/deploy use Helm.
-test-e2e: $(if $(findstring deploy,$(or $(PKG),./test/deploy)),$(HELM))
+# Only the tests of test/deploy use Helm and build images.
+test-e2e: $(if $(findstring deploy,$(or $(PKG),./test/deploy)),$(HELM) licenses)
 test-e2e test-kubernetes: export PATH := $(CURDIR)/$(dir $(HELM)):$(CURDIR)/$(dir $(KUBERNETES)):$(PATH)
 
 test-kubernetes: packages $(KUBERNETES) $(RELEASED:=/bin/repld) ## the manifest and the chart on Kubernetes with three kubelets (needs root)

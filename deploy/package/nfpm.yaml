@@ -25,6 +25,7 @@ contents:
   - {src: bin/root/usr/share/bash-completion/completions/*, dst: /usr/share/bash-completion/completions/}
   - {src: bin/root/usr/share/zsh/site-functions/*, dst: /usr/share/zsh/site-functions/}
   - {src: bin/root/usr/share/fish/vendor_completions.d/*, dst: /usr/share/fish/vendor_completions.d/}
+  - {src: bin/root/usr/share/licenses/repld, dst: /usr/share/licenses/repld, type: tree}
   - {src: deploy/package/needrestart.conf, dst: /etc/needrestart/conf.d/repld.conf, type: config|noreplace}
   - {src: LICENSE, dst: /usr/share/doc/repld/copyright}
   - {src: CHANGELOG.md, dst: /usr/share/doc/repld/CHANGELOG.md}

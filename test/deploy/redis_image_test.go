@@ -33,6 +33,9 @@ func testRedisImage(t *testing.T) {
 		}
 	}
 
+	require("Mozilla Public License", "podman run --rm --entrypoint cat "+image+
+		" /usr/share/licenses/repld/github.com/hashicorp/raft/LICENSE")
+
 	volume := t.TempDir()
 	socket := proctest.Redis(t, "redis-server", "--dir", volume)
 	run(t, "redis-cli", "-s", socket, "SET", "starts", "100")
