@@ -140,7 +140,7 @@ type ListedKey struct {
 	Name      string     `json:"name"` // as in [UsageRow]
 	Truncated bool       `json:"truncated,omitempty"`
 	Verdict   KeyVerdict `json:"verdict"`
-	LSN       wal.LSN    `json:"lsn,omitempty"` // with [KeyOutdated], a point that has its last write
+	LSN       wal.LSN    `json:"lsn,omitempty"` // with [KeyOutdated]: it has the last write
 }
 
 // RestoreKeysResult says what an attempt has done, also if it failed, or what a plan would do.
