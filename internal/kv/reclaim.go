@@ -64,7 +64,7 @@ func (s *Store) Reclaim(ctx context.Context) error {
 	defer s.release()
 	round, ok := s.waste.BeginRound(s.Sublevels(), compactions.Sizes{
 		Range: func(r compactions.Range) int64 {
-			n, _ := engineOf(s).db.EstimateDiskUsage(r.From, r.To) // listTables reports a lasting error
+			n, _ := engineOf(s).db.EstimateDiskUsage(r.From, r.To) // listTables reports errors
 			return int64(n)
 		},
 		MeanRow: func(rows [][]byte) int64 { return engineOf(s).tables.MeanDeletedBytes(ctx, rows, false) },

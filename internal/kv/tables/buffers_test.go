@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"repld/test/support/crashmem"
 	"repld/test/support/seed"
 )
 
@@ -23,7 +24,7 @@ func must[T any](value T, err error) T {
 
 // A sync covers every byte before it. Reads return what the file has, with fewer calls.
 func TestBuffers(t *testing.T) {
-	rng, disk := rand.New(rand.NewPCG(seed.Seed(t), 0)), vfs.NewCrashableMem()
+	rng, disk := rand.New(rand.NewPCG(seed.Seed(t), 0)), crashmem.New()
 	calls := map[errorfs.OpKind]int{}
 	files := errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		calls[op.Kind]++

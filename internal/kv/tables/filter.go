@@ -38,7 +38,7 @@ func parseFilter(b []byte) *filter {
 // filterHash is the hash of a row in all filters.
 type filterHash uint32
 
-// hashForFilters computes the hash that the format prescribes, a variant of MurmurHash.
+// hashForFilters computes the hash that the format prescribes.
 func hashForFilters(row []byte) filterHash {
 	const seed, factor = 0xbc9f1d34, 0xc6a4a793
 	h, whole := seed^(uint32(len(row))*factor), len(row)&^3
