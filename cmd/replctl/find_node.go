@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -44,45 +43,53 @@ func isInDirectoryOfNode() bool {
 		hasAny(".", instanceSockets, config.DevDir, datadir.IdentityFile)
 }
 
-// findNode selects the installed node or else one that runs in the working directory, unless the
+// findNode selects the installed file or else a node that runs in the working directory, unless the
 // global flags name a node.
 func (a *app) findNode() {
-	if _, err := os.Stat(defaultConfig); err == nil && !a.hasNode() {
-		a.config = defaultConfig
+	if a.hasNode() {
+		return
 	}
-	switch {
-	case !a.hasNode():
+	if _, err := os.Stat(defaultConfig); err != nil {
 		a.findLocalSocket()
-	case a.socket == "" && isOwn(filepath.Dir(redisServerSocket)):
-		// The settings of repld redis-server do not say where its directory is.
-		if c, _ := a.loadConfig(); c != nil && c.Data == "" {
-			a.socket = cmp.Or(c.Admin.Socket, redisServerSocket)
+		return
+	}
+	a.config = defaultConfig
+	if !isInDirectoryOfNode() || !a.isOfRedisServer() {
+		return
+	}
+	// The user has not given that file, so it does not rule out the node in this directory.
+	if _, ok := a.findRedisNode(a.config); !ok {
+		if a.findRedisSocket(); a.socket != "" {
+			a.config = ""
 		}
 	}
 }
 
-// findInstalledSocket selects the node of a package or an image, if only one runs and nothing
-// points to another node. That of repld's package keeps running if its file is deleted.
+// findInstalledSocket looks beyond the working directory, unless that belongs to a node. The node
+// of repld's package keeps running if its file is deleted.
 func (a *app) findInstalledSocket() {
 	if a.hasNode() || isInDirectoryOfNode() {
 		return
 	}
-	isStopped := func(path string) bool { return !isLiveSocket(path) }
 	if unit := filepath.Join(a.root, "run/repld/admin.sock"); isLiveSocket(unit) {
 		a.socket = unit
-	} else if live := slices.DeleteFunc(a.socketsOfInstalledRedis(), isStopped); len(live) == 1 {
-		a.socket = live[0]
+	} else {
+		a.findRedisSocket()
 	}
 }
 
 // findLocalSocket prefers the active of repld dev, which serves every command.
 func (a *app) findLocalSocket() {
-	dev := ownLiveSockets(filepath.Join(config.DevDir, "*", "admin.sock"))
-	switch instances := ownLiveSockets(instanceSockets); {
-	case len(dev) > 0:
+	if dev := ownLiveSockets(filepath.Join(config.DevDir, "*", "admin.sock")); len(dev) > 0 {
 		a.socket = dev[max(0, slices.IndexFunc(dev, isSocketOfActive))]
-	case len(instances) == 1:
-		a.socket = instances[0]
+	} else if isInDirectoryOfNode() || len(nodesIn(".", isOwn)) > 0 {
+		a.findRedisSocket()
+	}
+}
+
+func (a *app) findRedisSocket() {
+	if nodes, ok := a.findRedisNode(""); ok {
+		a.socket = nodes[0].socket
 	}
 }
 
@@ -162,9 +169,6 @@ func (a *app) awaitNodeFound(ctx context.Context) {
 
 // noNodeError says why findNode has found nothing, given the error of a look at defaultConfig.
 func noNodeError(configErr error) error {
-	if all := ownLiveSockets(instanceSockets); len(all) > 1 {
-		return usageError("several nodes run in this directory: use --socket with one of %v", all)
-	}
 	if _, err := unixsocket.Find(redisServerSocket); err != nil {
 		return err
 	}

@@ -22,13 +22,28 @@ func TestFailoverSuggestsSwitchover(t *testing.T) {
 	}
 }
 
-func TestSettingsWithoutDataFindRedisServer(t *testing.T) {
-	t.Chdir(t.TempDir())
-	for text, want := range map[string]string{"node: a": redisServerSocket, "data: /d": ""} {
-		err := errors.Join(os.MkdirAll("repld", 0o700), os.WriteFile("c.yml", []byte(text), 0o600))
-		a := app{config: "c.yml"}
-		if a.findNode(); err != nil || a.socket != want {
-			t.Errorf("%s: socket %q, want %q: %v", text, a.socket, want, err)
+func TestFileWithoutDataLeadsToTheOnlyStoppedNode(t *testing.T) {
+	for entries, want := range map[string]string{
+		"repld/LOCK":                                  redisServerSocket,
+		"repld.importing":                             redisServerSocket,
+		"repld/LOCK repld.replaced-1/LOCK":            redisServerSocket,
+		"repld/LOCK repld-renamed.instance":           redisServerSocket,
+		"repld-b.rdb repld-b.rdb.instance":            "repld-b.rdb/admin.sock",
+		"repld/LOCK repld-b.rdb repld-b.rdb.instance": "",
+		"repld/go.mod":                                "",
+	} {
+		t.Chdir(t.TempDir())
+		err := os.WriteFile("c.yml", []byte("node: a"), 0o600)
+		for entry := range strings.FieldsSeq(entries) {
+			err = errors.Join(err, os.MkdirAll(entry, 0o700))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		a := app{config: "c.yml", root: "none"}
+		socket, err := a.adminSocket()
+		if socket != want || (err != nil && !strings.Contains(err.Error(), "--socket")) {
+			t.Errorf("%s: socket %q, want %q: %v", entries, socket, want, err)
 		}
 	}
 }

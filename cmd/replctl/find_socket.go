@@ -1,12 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -23,8 +23,9 @@ func (a *app) adminSocket() (string, error) {
 	case a.config != "":
 		return a.configuredSocket()
 	}
+	candidates, _ := a.findRedisNode("")
 	_, err := os.Stat(defaultConfig)
-	return "", noNodeError(err)
+	return "", cmp.Or(severalNodesError(candidates), noNodeError(err))
 }
 
 // configuredSocket returns the socket of the node of --config. A node keeps running after a faulty
@@ -45,8 +46,10 @@ func (a *app) configuredSocket() (string, error) {
 			c = new(config.Config)
 		}
 	}
-	socket := a.runningSocket(c)
+	socket, err := a.socketOfIncomplete(c)
 	switch {
+	case err != nil:
+		return "", err
 	case socket == "" && lacksOnlyData(c, fault):
 		return "", fmt.Errorf("%v\nIf the node runs as redis-server with the directive dir DIR, "+
 			"use --socket DIR/%s", fault, redisServerSocket)
@@ -64,63 +67,30 @@ func lacksOnlyData(c *config.Config, fault error) bool {
 	return ok && c.Data == "" && len(e.Problems) == 1 && e.Problems[0].Key == "data"
 }
 
-// runningSocket returns the socket at which the node of an incomplete configuration listens, or "".
-func (a *app) runningSocket(c *config.Config) string {
+// socketOfIncomplete returns the socket of the node of an incomplete configuration, or "".
+func (a *app) socketOfIncomplete(c *config.Config) (string, error) {
 	for _, path := range []string{c.Admin.Socket, a.unitSocket()} {
 		if path != "" && isLiveSocket(path) {
-			return path
+			return path, nil
 		}
 	}
 	if c.Data != "" || c.Node == "" {
-		return ""
+		return "", nil
 	}
-	if !a.fileHasNames() {
-		return a.socketOfFileReader()
+	nodes, ok := a.findRedisNode(a.config)
+	switch {
+	case !ok:
+		return "", severalNodesError(nodes)
+	case !nodes[0].running:
+		return cmp.Or(c.Admin.Socket, nodes[0].socket), nil
 	}
-	for _, path := range append(ownLiveSockets(instanceSockets), a.socketsOfInstalledRedis()...) {
-		if isSocketOf(c, path) {
-			return path
-		}
-	}
-	return ""
-}
-
-// socketOfFileReader returns the socket of the one node that was started with --config, or "". The
-// default names would match every node in place of Redis.
-func (a *app) socketOfFileReader() string {
-	sockets := ownLiveSockets(instanceSockets)
-	if !isInDirectoryOfNode() {
-		sockets = a.socketsOfInstalledRedis()
-	}
-	sockets = slices.DeleteFunc(sockets, func(path string) bool {
-		ctx, cancel := context.WithTimeout(context.Background(), locationsTimeout)
-		defer cancel()
-		node := admin.NewClient(path)
-		defer node.Close()
-		running, err := node.Settings(ctx)
-		return err != nil || !isSameFile(running.File, a.config)
-	})
-	if len(sockets) != 1 {
-		return ""
-	}
-	return sockets[0]
+	return nodes[0].socket, nil
 }
 
 func isSameFile(path, other string) bool {
 	a, errA := os.Stat(path)
 	b, errB := os.Stat(other)
 	return errA == nil && errB == nil && os.SameFile(a, b)
-}
-
-// socketsOfInstalledRedis returns where a node in place of Redis' package or image would listen.
-func (a *app) socketsOfInstalledRedis() (sockets []string) {
-	for _, dir := range []string{"var/lib/redis", "data"} {
-		// Any user could put a socket into a shared directory.
-		if info, err := os.Stat(filepath.Join(a.root, dir)); err == nil && info.Mode()&0o002 == 0 {
-			sockets = append(sockets, filepath.Join(a.root, dir, redisServerSocket))
-		}
-	}
-	return sockets
 }
 
 // unitSocket returns the socket in the runtime directory of the systemd unit that reads --config,

@@ -180,3 +180,45 @@ func TestSettingsOfRunningNodeWinOverItsFile(t *testing.T) {
 		t.Errorf("%+v, %v", l, err)
 	}
 }
+
+func TestStoppedNodeCountsWhereverItIsSeen(t *testing.T) {
+	const second = "data/repld-b.rdb data/repld-b.rdb.instance"
+	for _, x := range []struct {
+		entries, dir, file string
+		found              bool
+	}{
+		{"data/aofs", "data/aofs", "", true},
+		{second, ".", "", false},
+		{second, "data", "", false},
+		{second, "data/repld", "", true},
+		{second, "data/repld-b.rdb", "", false},
+		{second, "data", "own.yml", true},
+		{second, "data", "other.yml", false},
+		{"", "data", "other.yml", false},
+		{"var/lib/redis/repld/LOCK", ".", "", false},
+		{"test/repld test/repld.instance test/aofs", "test/aofs", "", false},
+		{"test/repld-data/admin.sock", "test", "", false},
+		{"test/repld test/repld.instance", "test", "own.yml", false},
+	} {
+		root := string(newFakeMachine(t, "data/repld/admin.sock"))
+		t.Chdir(root)
+		err := errors.Join(os.WriteFile("own.yml", nil, 0o600), os.WriteFile("other.yml", nil, 0o600))
+		for entry := range strings.FieldsSeq(x.entries + " data/repld.instance") {
+			err = errors.Join(err, os.MkdirAll(entry, 0o700))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Chdir(x.dir)
+		a := app{root: root}
+		if x.file != "" {
+			a.config = filepath.Join(root, x.file)
+		} else {
+			a.findLocalSocket()
+		}
+		a.findInstalledSocket()
+		if a.nodeRuns() != x.found {
+			t.Errorf("%+v: socket %q", x, a.socket)
+		}
+	}
+}

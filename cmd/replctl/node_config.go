@@ -33,12 +33,6 @@ func (a *app) loadConfigFor(data string) (*config.Config, error) {
 	return config.Load(o)
 }
 
-// fileHasNames reports whether --config needs no default name.
-func (a *app) fileHasNames() bool {
-	c, _ := config.Load(config.LoadOptions{File: a.config, WithoutSecrets: true, SkipMalformed: true})
-	return c != nil && c.Cluster != "" && c.Node != ""
-}
-
 // isOfRedisServer reports whether --config leaves the data directory to the directive dir.
 func (a *app) isOfRedisServer() bool {
 	c, _ := a.loadConfig()
@@ -46,8 +40,8 @@ func (a *app) isOfRedisServer() bool {
 }
 
 // nodeConfig returns all settings of the local node. In place of Redis, they come from the running
-// node. If none answers, they come from --config, and its data is in dir, or else in the working
-// directory. Without either, the result has no Data.
+// node. If none answers, they come from --config, and its data is in dir, or else that of the node
+// in the working directory. Without either, the result has no Data.
 func (a *app) nodeConfig(ctx context.Context, dir string) (*config.Config, error) {
 	if a.config != "" && !a.isOfRedisServer() {
 		return a.loadConfig()
@@ -59,9 +53,9 @@ func (a *app) nodeConfig(ctx context.Context, dir string) (*config.Config, error
 	case a.config == "":
 		return nil, usageError("the command needs the node's configuration: install the folder "+
 			"that replctl init wrote, or use --config FILE.\n%s", withoutRedisSettings)
-	case dir == "" && a.socket == redisServerSocket:
-		dir = filepath.Dir(redisServerSocket)
-	case dir != "" && !mayBeDataOfRedisServer(dir):
+	case dir == "":
+		dir = a.dataOfSilentNode()
+	case !mayBeDataOfRedisServer(dir):
 		return nil, usageError("%s does not name the data directory, and repld redis-server keeps "+
 			"its data below the directory of Redis: give %s", a.config, filepath.Join(dir, "repld"))
 	}
@@ -70,6 +64,18 @@ func (a *app) nodeConfig(ctx context.Context, dir string) (*config.Config, error
 		return c, nil
 	}
 	return c, err
+}
+
+// dataOfSilentNode returns the data directory of a node that has not told its settings, or "".
+func (a *app) dataOfSilentNode() string {
+	if a.socket != "" {
+		if data := filepath.Dir(a.socket); exists(data+".instance") || a.socket == redisServerSocket {
+			return data
+		}
+	} else if nodes, ok := a.findRedisNode(a.config); ok && nodes[0].near {
+		return nodes[0].data()
+	}
+	return ""
 }
 
 // mayBeDataOfRedisServer is false for the directory of Redis itself, even if that is empty.

@@ -106,7 +106,8 @@ It connects to the admin socket of any node, which the help calls the local node
 The socket is taken from --socket, then REPLD_ADMIN_SOCKET, then the node's configuration
 (--config, REPLD_CONFIG, or ` + defaultConfig + `). Without these, it finds a repld dev or
 repld redis-server that runs in the current directory. Outside the directory of any node, it also
-finds the latter in /var/lib/redis or /data.
+finds the latter in /var/lib/redis or /data. If several may be meant, even stopped ones, it asks
+for --socket.
 
 ` + exitHelp,
 		Version: buildVersion(),
