@@ -82,7 +82,7 @@ var Entries = []Entry{
 		"The inodes of those files, which reveal one that was put back"},
 	{OfNode, RedisRestore, Checksummed, Ignored, Kept,
 		"The last restore that those files are known to precede or follow; empty after a newer one"},
-	{OfNode, RedisSerialPrefix + "*", Marker, Ignored, Kept,
+	{OfNode, RedisSerialPrefix + "*", Marker, Ignored, MovedAside,
 		"Its changing name reveals a copy that was unpacked over the directory"},
 	{OfNode, Events, Directory, Ignored, MovedAside,
 		"The event journal, with operator actions and clients' commands in separate files"},

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"repld/internal/base/datadir"
 )
 
 // unpack writes the matching files of a backup over those of f, and removes none.
@@ -103,4 +105,21 @@ func TestCrashBeforeSerialIsRenamed(t *testing.T) {
 	f.must(files.Save(both, export("saved", 5)))
 	f.must(os.Rename(f.join("repld/"+f.serials()[0]), f.join("repld/"+before)))
 	f.serve(6)
+}
+
+func TestRestoreOnStoppedNodeEndsTheMix(t *testing.T) {
+	f := newFixture(t)
+	f.must(f.serve(5).Save(both, export("older", 5)))
+	backup := f.copy()
+	f.must(f.serve(9).Save(both, export("newer", 9)))
+	f.unpack(backup, "dump", "repld/*")
+	f.start("mixes older and newer files")
+	for _, name := range f.globData("redis-*") {
+		if e, _ := datadir.Lookup(name, datadir.OfNode); e.Restore != datadir.Kept {
+			f.must(os.Remove(f.join("repld/" + name)))
+		}
+	}
+	f.must(os.WriteFile(f.restorePath(), nil, 0o600))
+	f.must(f.serve(9).Save(both, export("restored", 9)))
+	f.serve(9)
 }
