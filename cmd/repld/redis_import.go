@@ -21,6 +21,7 @@ import (
 	"repld/internal/redis/datatypes"
 	"repld/internal/redis/importfile"
 	"repld/internal/redis/rdb"
+	"repld/internal/redis/redisdir"
 	"repld/internal/redis/redisconf"
 )
 
@@ -63,6 +64,9 @@ func (l *redisLoader) Load(source, dir, temp string) (keys int64, err error) {
 	}
 	log := l.process.Logger()
 	log.Info("importing the data of Redis", "file", source)
+	if part := redisdir.UnlistedPart(source); part != "" {
+		log.Warn("a part of the AOF is not in the manifest, so the load leaves it out", "file", part)
+	}
 	defer maxprocs.BeginLong()() // sorting, writing and hashing run beside the reading
 	var done node.Loaded
 	data, err := l.open(source, temp, func(parts rdb.Parts) (err error) {

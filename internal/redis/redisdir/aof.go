@@ -9,7 +9,10 @@ import (
 	"strings"
 )
 
-const manifestSuffix = ".manifest"
+const (
+	manifestSuffix  = ".manifest"
+	firstIncrSuffix = ".1.incr.aof"
+)
 
 // aofPrefix identifies a multi-part AOF. The names of its parts begin with it.
 func (d Dir) aofPrefix() string { return filepath.Join(d.AOFDirName, d.AOFName) }
@@ -19,7 +22,7 @@ func (d Dir) manifest() string { return d.aofPrefix() + manifestSuffix }
 // firstIncr is the part that Redis adds to a manifest without an incremental one. It keeps the
 // content of an existing file, and replays that at its next start. Each rewrite therefore leaves an
 // empty one, which also replaces a stale one wherever the directory is copied to.
-func (d Dir) firstIncr() string { return d.aofPrefix() + ".1.incr.aof" }
+func (d Dir) firstIncr() string { return d.aofPrefix() + firstIncrSuffix }
 
 // aofParts returns the files in the directory of the AOF, except for those of other instances.
 func (d Dir) aofParts() (names []string, err error) {

@@ -194,7 +194,7 @@ func TestFailedAppendLeavesOldContent(t *testing.T) {
 
 const incrLine = "file log.1.incr.aof seq 1 type i"
 
-func TestRedisThatWritesNothingCausesOnlyRewrite(t *testing.T) {
+func TestAppendsWaitForRewriteAfterIdleRedis(t *testing.T) {
 	for _, end := range []string{"\n", " startoffset 0 endoffset 0\n"} {
 		f, files := withBase(t)
 		f.write(manifest, baseLine+incrLine+end)
@@ -223,5 +223,15 @@ func TestAddedPartExcusesNoOtherChange(t *testing.T) {
 		change(f)
 		f.requireError(files.Check(nil), "not the file")
 		f.start("has changed")
+	}
+}
+
+func TestRedis8MayStopAfterItsPartWasAccepted(t *testing.T) {
+	f, _ := withBase(t)
+	for _, end := range []string{" startoffset 0\n", " startoffset 0 endoffset 0\n"} {
+		f.write(manifest, baseLine+incrLine+end)
+		if saved := f.serve(5).Saved(); saved.LSN != 5 {
+			t.Errorf("with %q: %+v", end, saved)
+		}
 	}
 }

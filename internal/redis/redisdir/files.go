@@ -114,8 +114,10 @@ func (f *Files) accept(s survey) error {
 	}
 	switch r := &f.last.record; {
 	case !slices.EqualFunc(s.files, r.Files, file.hasContentOf):
+		if !f.d.isOnlyExtended(s) {
+			r.lsn = min(r.lsn, savedEarlier)
+		}
 		r.Files = s.files
-		r.lsn = min(r.lsn, savedEarlier)
 		return f.d.commit(*r)
 	case s.inodesDiffer:
 		return f.d.writeInodes(s.files, inodes{})

@@ -3,9 +3,11 @@ package redisdir
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	"repld/test/support/testenv"
+	"repld/wal"
 )
 
 // content identifies what a file of Redis holds. Each value above noKeys is another set of keys.
@@ -34,6 +36,7 @@ const (
 	byRedis
 	emptyIncr // a further part in the manifest
 	usedIncr
+	unlistedIncr // used, but a rewrite has dropped it from the manifest
 )
 
 // world is a directory and a configuration, with the history that the directory does not show.
@@ -82,15 +85,16 @@ func (w world) hasTail() bool { return w.tail != noTail && w.files[aofFile] == o
 
 func (w world) decide() verdict {
 	own, other := w.files[w.selected], w.files[1-w.selected]
+	unlisted := w.hasTail() && w.tail == unlistedIncr
 	f := facts{
 		anyFile: w.files != [2]content{}, selected: own != absent, other: other != absent,
 		newerAOF:   w.selected == snapshotFile && other != absent && w.aofIsNewer,
 		hidesKeys:  own == noKeys && other > noKeys,
 		replicated: w.replicated, hasData: w.data, marked: w.marked, recorded: w.recorded,
 		importedElse: w.source == 1-w.selected,
-		changed:      !w.isOwn(snapshotFile) || !w.isOwn(aofFile),
+		changed:      !w.isOwn(snapshotFile) || !w.isOwn(aofFile) || unlisted,
 		grown:        w.hasTail() && w.tail < emptyIncr, ownTail: w.tail == uncommitted,
-		extended: w.hasTail() && w.tail >= emptyIncr, emptyIncr: w.tail == emptyIncr,
+		extended: w.hasTail() && w.tail >= emptyIncr && !unlisted, emptyIncr: w.tail == emptyIncr,
 		putBack:   w.putBack && w.files[snapshotFile] != absent,
 		requested: w.requested, loadable: w.files != [2]content{},
 		behind: w.torn, ahead: w.unsaved,
@@ -192,8 +196,11 @@ func (w *world) redisStarts() {
 }
 
 // redisAppends writes to that part. A Redis before 7.0 replaces the uncommitted commands instead.
+// One that has run during a rewrite still has the part open.
 func (w *world) redisAppends() {
 	switch w.tail {
+	case noTail:
+		w.tail = unlistedIncr
 	case uncommitted:
 		w.tail = byRedis
 	case emptyIncr:
@@ -346,7 +353,7 @@ func (w world) violation() string {
 	switch {
 	case (v == serve || v == importSelected) && w.owesWrites && !w.data:
 		return "acknowledged writes are dropped without consent"
-	case v == serve && w.hasTail() && (w.tail == byRedis || w.tail == usedIncr):
+	case v == serve && w.hasTail() && (w.tail == byRedis || w.tail >= usedIncr):
 		return "writes of a Redis are cut off or ignored"
 	case v == serve && !w.servesAfterIdleRedis():
 		return "a Redis that has written nothing causes a refusal"
@@ -420,4 +427,70 @@ func TestEveryHistory(t *testing.T) {
 		}
 	}
 	t.Logf("%d states", len(seen))
+}
+
+// besideRedis is a directory on disk that a node and a Redis use in turns, or at the same time.
+type besideRedis struct {
+	fixture
+	end    wal.LSN
+	listed bool // the manifest has the part of Redis
+}
+
+func (b *besideRedis) redisStarts() {
+	b.write(manifest, strings.SplitAfter(b.read(manifest), "\n")[0]+incrLine+"\n")
+	b.listed = true
+}
+
+func (b *besideRedis) redis8Stops() {
+	if b.listed {
+		b.write(manifest, strings.TrimSpace(b.read(manifest))+" endoffset 0\n")
+	}
+}
+
+func (b *besideRedis) nodeIdles() {
+	files := b.serve(b.end)
+	if saved := files.Saved(); saved.LSN != b.end || saved.Outdated || !saved.Complete {
+		b.t.Fatalf("a stop without a write would rewrite the AOF: %+v", saved)
+	}
+	if b.listed && files.Room().Bytes > 0 {
+		b.t.Fatal("appends continue a part that is not the last")
+	}
+	b.must(files.Stamp())
+}
+
+func (b *besideRedis) nodeSaves() {
+	b.end++
+	b.must(b.serve(b.end).Save(continued, export(baseText, b.end)))
+	b.listed = false
+}
+
+// TestEveryHistoryBesideRedis ends each history with a write of Redis. The start is then refused,
+// and says so if a load would lack that write.
+func TestEveryHistoryBesideRedis(t *testing.T) {
+	events := []func(*besideRedis){
+		(*besideRedis).redisStarts, (*besideRedis).redis8Stops,
+		(*besideRedis).nodeIdles, (*besideRedis).nodeSaves,
+	}
+	var explore func(b besideRedis, steps int)
+	explore = func(b besideRedis, steps int) {
+		for _, happen := range events {
+			if steps == 0 {
+				break
+			}
+			next := b
+			next.fixture = b.copy()
+			happen(&next)
+			explore(next, steps-1)
+		}
+		b.nodeIdles()
+		b.write(incrName, "a write")
+		_, err := b.open(b.end)
+		b.requireError(err, "has changed")
+		loaded := strings.HasSuffix(b.readAOF(), "a write")
+		if loaded != b.listed || loaded == strings.Contains(err.Error(), "a load leaves it out") {
+			t.Fatalf("a load has the write: %t; %v", loaded, err)
+		}
+	}
+	f, _ := withBase(t)
+	explore(besideRedis{fixture: f, end: 5}, testenv.Size(2, 3))
 }

@@ -178,11 +178,17 @@ func (d Dir) adviceToLoad(name string) string {
 	if name == d.DumpName {
 		request = d.DumpName
 	}
+	var warning string
+	if part := UnlistedPart(d.join(name)); part != "" {
+		warning = part + " has writes of a Redis, but is not in the manifest, so a load leaves " +
+			"it out. "
+	}
 	if name != d.DumpName && !d.mayRequestAOF() {
 		name += " with --appendonly yes"
 	}
-	return fmt.Sprintf("To load %s at the next start, which moves any data of the node aside "+
-		"and needs room for both, run: touch %s", name, shellWord(d.join(request+requestSuffix)))
+	return fmt.Sprintf("%sTo load %s at the next start, which moves any data of the node aside "+
+		"and needs room for both, run: touch %s",
+		warning, name, shellWord(d.join(request+requestSuffix)))
 }
 
 func (d Dir) withoutData(s survey) string {
