@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 
 	"repld/test/support/testenv"
 	"repld/wal"
@@ -79,5 +80,32 @@ func TestManifestFlip(t *testing.T) {
 	}
 	if s := openTest(t, Options{FS: base}); s.Applied() != c.end {
 		t.Errorf("without a flip, the state opens at %s, want %s", s.Applied(), c.end)
+	}
+}
+
+// Faults: D10 (the second record of a new MANIFEST is damaged)
+func TestManifestWithoutSequenceNumber(t *testing.T) {
+	fs := vfs.NewMem()
+	s := openTest(t, Options{FS: fs})
+	write(t, s, &frameBuilder{t: t}, setKeys(10, 10))
+	if err := errors.Join(s.Flush(), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if err := openTest(t, Options{FS: fs}).Close(); err != nil {
+		t.Fatal(err)
+	}
+	name, err := atomicfs.ReadMarker(fs, "state", "manifest")
+	if err != nil {
+		t.Fatal(err)
+	}
+	info, err := fs.Stat("state/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	flip(t, fs, "state/"+name, info.Size()-1)
+	for range 2 { // the first attempt writes another MANIFEST
+		if _, err := Open(Options{FS: fs, Dir: "state"}); !errors.Is(err, ErrCorrupt) {
+			t.Fatalf("got %v", err)
+		}
 	}
 }

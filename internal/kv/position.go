@@ -171,11 +171,15 @@ func openReadOnly(fsys vfs.FS, dir string) (*pebble.DB, func() error, error) {
 		h.close()
 		return nil, nil, errors.Join(openError(fsys, dir, err), unlock())
 	}
-	return db, func() error {
+	closeAll := func() error {
 		err := db.Close()
 		h.close()
 		return errors.Join(err, unlock())
-	}, nil
+	}
+	if err := checkSequenceNumber(db); err != nil {
+		return nil, nil, errors.Join(fmt.Errorf("open state %s: %w", dir, err), closeAll())
+	}
+	return db, closeAll, nil
 }
 
 // openError classifies an error by what the operator must do: check the path (ErrNotExist), wait

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -142,6 +143,9 @@ func Open(o Options) (*Store, error) {
 // loadSystemState reads the system rows into memory: the applied position, the key counts and the
 // database mapping.
 func (s *Store) loadSystemState() error {
+	if err := checkSequenceNumber(engineOf(s).db); err != nil {
+		return err
+	}
 	sys, err := readSystemState(engineOf(s).db)
 	if err != nil {
 		return err
@@ -157,6 +161,23 @@ func (s *Store) loadSystemState() error {
 	s.formatV2.Store(sys.formatV2)
 	s.version.Store(uint32(sys.version))
 	return s.loadModules()
+}
+
+// checkSequenceNumber detects a MANIFEST of which Pebble has read only the first record. That lists
+// the tables, but lacks the sequence number, so their rows would hide later writes (D10).
+func checkSequenceNumber(db *pebble.DB) error {
+	levels, err := db.SSTables()
+	if err != nil {
+		return readError("list tables", err)
+	}
+	snapshot := db.NewSnapshot()
+	next := db.Metrics().Snapshots.EarliestSeqNum
+	for _, t := range slices.Concat(levels...) {
+		if t.LargestSeqNum >= next {
+			err = fmt.Errorf("%w: the MANIFEST has lost its last sequence number", ErrCorrupt)
+		}
+	}
+	return errors.Join(err, snapshot.Close())
 }
 
 // systemState holds the decoded system rows. In an empty state, next is 1, mapping is the default,
