@@ -21,8 +21,8 @@ import (
 	"repld/internal/redis/datatypes"
 	"repld/internal/redis/importfile"
 	"repld/internal/redis/rdb"
-	"repld/internal/redis/redisdir"
 	"repld/internal/redis/redisconf"
+	"repld/internal/redis/redisdir"
 )
 
 // importOnce imports the data of Redis, unless an earlier start has done that.
