@@ -196,9 +196,10 @@ const incrLine = "file log.1.incr.aof seq 1 type i"
 
 func TestAppendsWaitForRewriteAfterIdleRedis(t *testing.T) {
 	for _, end := range []string{"\n", " startoffset 0 endoffset 0\n"} {
-		f, files := withBase(t)
+		f, _ := withBase(t)
 		f.write(manifest, baseLine+incrLine+end)
-		if files = f.serve(6); files.Room().Bytes != 0 {
+		files := f.serve(6)
+		if files.Room().Bytes != 0 {
 			t.Error("appends continue a part that is not the last")
 		}
 		f.serve(6)

@@ -18,10 +18,10 @@ func (d Dir) CheckHardLinks() error {
 	if err != nil {
 		return nil
 	}
-	defer os.Remove(probe.Name())
+	defer func() { _ = os.Remove(probe.Name()) }()
 	_ = probe.Close() // it is empty
 	link := tempName(probe.Name())
-	defer os.Remove(link)
+	defer func() { _ = os.Remove(link) }()
 	if err = os.Link(probe.Name(), link); err == nil || isDiskFull(err) {
 		return nil
 	}
