@@ -33,7 +33,7 @@ const (
 type redisNode struct {
 	socket  string
 	near    bool // the working directory is in or below its directory
-	trusted bool // no stranger can have put it there
+	trusted bool // only a trusted user can have created it
 	running bool // false unless it is trusted
 	match   fileMatch
 }

@@ -99,7 +99,7 @@ func (m machine) violation() string {
 	case ok && !isOnly:
 		return "the chosen node is not the only one that fits"
 	case ok && !fitting[0].trusted:
-		return "the socket of a stranger is chosen"
+		return "an untrusted socket is chosen"
 	case ok && m.hasFile && fitting[0].match == matchUnknown && m.position != inRedisDir:
 		return "neither the file nor the directory points to the chosen node"
 	case ok && !m.hasFile && !fitting[0].running:
