@@ -14,6 +14,7 @@ const (
 	autoCache        = settings.Size(-1)
 	minAutoCache     = settings.Size(16 << 20)
 	unknownAutoCache = settings.Size(160 << 20)
+	maxAutoMemtable  = settings.Size(32 << 20)
 )
 
 // memoryDivisors maps each size whose default shrinks with the memory to the fraction of the memory
@@ -28,7 +29,8 @@ func (c *Config) Memory() int64 { return cmp.Or(int64(c.Limits.Memory), platform
 // memory. It changes no size that was set.
 func (c *Config) fitToMemory() {
 	memory := c.Memory()
-	if c.State.Cache == autoCache {
+	auto := c.State.Cache == autoCache
+	if auto {
 		c.State.Cache = autoCacheSize(memory)
 	}
 	if memory == 0 || c.Role == RoleWitness {
@@ -38,6 +40,19 @@ func (c *Config) fitToMemory() {
 		if divisor := memoryDivisors[f.Key]; divisor > 0 && c.sources[f.Key].kind == "default" {
 			f.Value.SetInt(min(f.Value.Int(), max(memory/divisor>>20, 1)<<20))
 		}
+	}
+	if auto && c.sources["state.memtable"].kind == "default" {
+		c.growMemtables()
+	}
+}
+
+// growMemtables gives a part of an automatic cache to the two memtables, so that compactions write
+// less. The working memory stays the same, and both still fit into the disk reserve.
+func (c *Config) growMemtables() {
+	size := min(maxAutoMemtable, c.State.Cache/8, cmp.Or(c.Disk.Reserve/2, maxAutoMemtable))
+	if more := size>>20<<20 - c.State.Memtable; more > 0 {
+		c.State.Memtable += more
+		c.State.Cache -= 2 * more
 	}
 }
 

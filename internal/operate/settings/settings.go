@@ -71,7 +71,7 @@ type WAL struct {
 // State is the Pebble store.
 type State struct {
 	Cache    Size `key:"cache" default:"160MiB" doc:"read cache size; auto: a quarter of limits.memory"`
-	Memtable Size `key:"memtable" default:"16MiB" doc:"size of one memtable"`
+	Memtable Size `key:"memtable" default:"16MiB" doc:"size of one memtable; with cache: auto, the default grows up to 32MiB at the expense of the cache"`
 }
 
 // Limits bound waits, queues, bulk traffic and the size of the data.
