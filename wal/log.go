@@ -38,6 +38,8 @@ type Log struct {
 		// later segment.
 		leaving     *segment
 		epochsSaved Position // end of the history in fullEpochsFile
+		// firstRecycled is the number of the first segment that may be recycled; see [Log.Cut].
+		firstRecycled uint64
 	}
 
 	// fills serializes calls to Fill, which uses a staging file and waits for a peer before it

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -135,6 +136,25 @@ func (p *preallocator) take(seq uint64) error {
 	return nil
 }
 
+// awaitIdle waits until no file is requested or being created.
+func (p *preallocator) awaitIdle() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.mu.want != 0 && !p.mu.stop {
+		p.cond.Wait()
+	}
+}
+
+// checkReady returns an error unless take would succeed at once.
+func (p *preallocator) checkReady(seq uint64) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.ready == seq {
+		return nil
+	}
+	return cmp.Or(p.mu.err, errors.New("the log was truncated meanwhile"))
+}
+
 // discardNext waits for any preallocation in progress and removes the preallocated file. The caller
 // must prevent concurrent requests.
 func (p *preallocator) discardNext() error {
@@ -144,6 +164,7 @@ func (p *preallocator) discardNext() error {
 		p.cond.Wait()
 	}
 	p.mu.want = 0
+	p.cond.Broadcast()
 	seq := p.mu.ready
 	p.mu.ready = 0
 	if seq == 0 {

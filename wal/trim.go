@@ -135,7 +135,7 @@ func (l *Log) popOldestSegment(keepAfter LSN) (s *segment, busy bool) {
 // recycleOrRemoveSegment recycles or removes the file of a trimmed segment. A file that has readers
 // is always removed, so that its contents stay intact until they close it.
 func (l *Log) recycleOrRemoveSegment(s *segment, busy bool) error {
-	if busy || l.prep.spareCount() >= l.o.Spares {
+	if busy || s.seq < l.head.firstRecycled || l.prep.spareCount() >= l.o.Spares {
 		return l.dir.remove(segmentName(s.seq))
 	}
 	if err := l.o.FS.Rename(s.path, l.dir.join(spareName(s.seq))); err != nil {
