@@ -255,6 +255,20 @@ func (m *Manager) Close() error {
 	m.mu.Unlock()
 	m.cancel()
 	m.work.Wait()
+	m.removeUnused()
+	return nil
+}
+
+// RemoveUnused removes the snapshots that nobody holds, and what an earlier process has left.
+func (m *Manager) RemoveUnused() error {
+	if err := m.o.Validate(); err != nil {
+		return err
+	}
+	m.removeUnused()
+	return m.clearStaging()
+}
+
+func (m *Manager) removeUnused() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range append([]*storedSnapshot(nil), m.mu.kept...) {
@@ -262,5 +276,4 @@ func (m *Manager) Close() error {
 			m.removeLocked(s)
 		}
 	}
-	return nil
 }

@@ -41,7 +41,7 @@ type Ring struct {
 	o        RingOptions
 	ctx      context.Context // canceled by Close
 	cancel   context.CancelFunc
-	createMu chanmutex.Mutex // serializes createAndTrim
+	createMu chanmutex.Mutex // serializes creations
 	digestMu chanmutex.Mutex // serializes addDigest
 	unpaced  atomic.Int32    // see LiftRate
 
@@ -149,6 +149,19 @@ func (r *Ring) LiftRate() (restore func()) {
 }
 
 func (r *Ring) createAndTrim(ctx context.Context) (*ringEntry, error) {
+	return r.exclusively(ctx, func(ctx context.Context) (*ringEntry, error) {
+		e, err := r.create(ctx, reuseNewest)
+		if err == nil {
+			r.Trim(time.Now())
+		}
+		return e, err
+	})
+}
+
+// exclusively runs one creation at a time, with a context that also ends when the ring is closed.
+func (r *Ring) exclusively(
+	ctx context.Context, create func(context.Context) (*ringEntry, error),
+) (*ringEntry, error) {
 	r.createMu.Lock()
 	defer r.createMu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
@@ -157,11 +170,7 @@ func (r *Ring) createAndTrim(ctx context.Context) (*ringEntry, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	e, err := r.create(ctx)
-	if err == nil {
-		r.Trim(time.Now())
-	}
-	return e, err
+	return create(ctx)
 }
 
 // describe turns the result of a creation into that of Create or Take.
@@ -177,8 +186,16 @@ func (r *Ring) describe(e *ringEntry, err error) (Checkpoint, error) {
 	return Checkpoint{e.m, e.dir}, nil
 }
 
-// create creates a checkpoint, or returns the newest one if that has the same position.
-func (r *Ring) create(ctx context.Context) (*ringEntry, error) {
+// ifUnchanged is what a creation does if the newest checkpoint has the state's position.
+type ifUnchanged int
+
+const (
+	reuseNewest ifUnchanged = iota
+	createAnyway
+)
+
+// create creates a checkpoint.
+func (r *Ring) create(ctx context.Context, mode ifUnchanged) (*ringEntry, error) {
 	fs, dir, start := r.o.FS, r.o.FS.PathJoin(r.o.Dir, makingDir), time.Now()
 	r.mu.Lock()
 	forgets, hashed := r.mu.forgets, r.mu.hashed
@@ -191,7 +208,7 @@ func (r *Ring) create(ctx context.Context) (*ringEntry, error) {
 	if err != nil {
 		return nil, errors.Join(err, fs.RemoveAll(dir))
 	}
-	if e := r.newest(); e != nil && e.m.Position == pos {
+	if e := r.newest(); mode == reuseNewest && e != nil && e.m.Position == pos {
 		return e, fs.RemoveAll(dir)
 	}
 	m, err := r.buildManifest(ctx, dir, pos, start, hashed)
