@@ -63,6 +63,9 @@ func (t *Txn) ScheduleConversion(r IDRange) error {
 // then aborts no transaction that watches them, and the change feed does not report it.
 func (t *Txn) MarkConversion() { t.conversion = true }
 
+// AddEmptyEffect makes the record enter the log although it changes nothing.
+func (t *Txn) AddEmptyEffect() error { return t.deleteRaw(layout.SettingRow("none")) }
+
 // FirstID returns the lowest ID in r that may have rows, or r.End if there is none.
 func (t *Txn) FirstID(r IDRange) (ID, error) {
 	it := t.scanRaw(rowRange{from: layout.AppendRowKey(nil, r.Next, nil), to: layout.AppendRowKey(nil, r.End, nil)})

@@ -103,6 +103,8 @@ func (s *Store) Checkpoint(dir string) (wal.Position, error) {
 	if err := s.flush(); err != nil {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)
 	}
+	s.manifests.RLock()
+	defer s.manifests.RUnlock()
 	if err := engineOf(s).db.Checkpoint(dir); err != nil {
 		return wal.Position{}, fmt.Errorf("checkpoint: %w", err)
 	}

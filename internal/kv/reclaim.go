@@ -133,6 +133,7 @@ func (s *Store) listTables() (list []compactions.Table, err error) {
 				Level: level, Bottom: level == len(levels)-1, Bytes: int64(t.Size), Rows: int64(t.Properties.NumEntries),
 				Tombstones: int64(t.Properties.NumPointDeletions()), RangeDeletedBytes: int64(t.TableStats.RangeDeletionsBytesEstimate),
 				Number: uint64(t.FileNum), Properties: t.Properties.UserProperties,
+				HasDeadRows: t.Properties.NumDeletions+t.Properties.SnapshotPinnedKeys > 0,
 			})
 		}
 	}
@@ -161,16 +162,38 @@ func (s *Store) CompactAll(ctx context.Context, room int64, progress func(done, 
 		total += t.Bytes
 	}
 	for len(tables) > 0 && ctx.Err() == nil {
-		r, size, n := tables[0].Range, int64(0), 0
-		for ; n < len(tables) && (n == 0 || size+tables[n].Bytes <= room); n++ {
-			r, size = r.Union(tables[n].Range), size+tables[n].Bytes
+		r, size := compactions.Range{From: tables[0].From, To: compactions.Everything.To}, int64(0)
+		for ; len(tables) > 0; tables = tables[1:] {
+			if t := tables[0]; size+t.Bytes > room && !bytes.Equal(t.From, r.From) {
+				r.To = t.From
+				break
+			}
+			size += tables[0].Bytes
 		}
-		tables = tables[n:]
-		if err := s.compact(ctx, r.From, r.To); err != nil {
+		if err := s.compactToBottom(ctx, r); err != nil {
 			return fmt.Errorf("compact: %w", err)
 		}
 		if done += size; progress != nil && ctx.Err() == nil {
 			progress(done, total)
+		}
+	}
+	return nil
+}
+
+// compactToBottom takes the present rows of a range to the last level. A compaction of Pebble ends
+// one level below the lowest that has any.
+func (s *Store) compactToBottom(ctx context.Context, r compactions.Range) error {
+	for pass := 0; ctx.Err() == nil; pass++ {
+		levels, err := engineOf(s).db.SSTables(pebble.WithKeyRangeFilter(r.From, r.To))
+		if err != nil {
+			return readError("list tables", err)
+		}
+		bottom := len(levels) - 1
+		if pass > bottom || len(slices.Concat(levels[:bottom]...)) == 0 {
+			break
+		}
+		if err := s.compact(ctx, r.From, r.To); err != nil || len(levels[bottom]) > 0 {
+			return err
 		}
 	}
 	return nil

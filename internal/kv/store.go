@@ -52,7 +52,8 @@ type Store struct {
 	health *health
 
 	manualCompactions *compactionQueue
-	diskChecks        io.Closer // stops the disk health checks
+	manifests         sync.RWMutex // keeps Erase from deleting one that a checkpoint copies
+	diskChecks        io.Closer    // stops the disk health checks
 
 	applied   atomic.Pointer[wal.Position]
 	keys      [layout.Keyspaces]atomic.Int64   // applied key counts (rows 00 'n')

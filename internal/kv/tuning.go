@@ -34,8 +34,9 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		// (StallLimit).
 		L0StopWritesThreshold: 1000,
 		// A compaction of L0 rewrites this much to merge about half of it.
-		LBaseMaxBytes: compactions.Sublevels * o.MemTableBytes,
-		MaxOpenFiles:  o.OpenFiles,
+		LBaseMaxBytes:       compactions.Sublevels * o.MemTableBytes,
+		MaxManifestFileSize: manifestBytes,
+		MaxOpenFiles:        o.OpenFiles,
 		// Large tables in the lower levels let all tables stay open.
 		TargetFileSizes: [...]int64{2 << 20, 8 << 20, 32 << 20, 128 << 20, 256 << 20, 256 << 20, 256 << 20},
 	}

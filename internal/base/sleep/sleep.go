@@ -22,3 +22,17 @@ func AtMost(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 	case <-ctx.Done():
 	}
 }
+
+// Until calls check at growing intervals until it returns nil. It returns the last error of check
+// once limit has passed, and the cause of ctx if that ends first.
+func Until(ctx context.Context, limit time.Duration, check func() error) error {
+	for began := time.Now(); ; {
+		err, waited := check(), time.Since(began)
+		if err == nil || waited >= limit {
+			return err
+		}
+		if For(ctx, min(10*time.Millisecond+waited/4, time.Second)) != nil {
+			return context.Cause(ctx)
+		}
+	}
+}

@@ -71,6 +71,7 @@ type Table struct {
 	Properties        map[string]string // that collectors have added
 	Level             int
 	Bottom            bool // it is in the last level
+	HasDeadRows       bool // it has tombstones, or old versions that a snapshot has needed
 	Bytes             int64
 	Rows              int64 // including the tombstones
 	Tombstones        int64
