@@ -458,6 +458,10 @@ func (z *ZSet) Save() error {
 			return err
 		}
 	}
+	return z.saveWithBounds()
+}
+
+func (z *ZSet) saveWithBounds() error {
 	var bounds []byte
 	if z.id != 0 && z.changed {
 		bounds = make([]byte, 0, encodedLen(z.lowest)+encodedLen(z.highest))
