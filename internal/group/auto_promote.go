@@ -93,16 +93,24 @@ func (a *autoPromoter) checkMaxLoss(p failover.Plan) (summary string, ok bool) {
 		return "the loss is unknown, because this node has received no heartbeat from the old active since it started", false
 	}
 	records, age := a.knownLag.MissingRecords(p.Target.LSN, now)
-	perRecord := 0.0
-	if n := a.log.Durable().LSN - a.log.Start().LSN; n > 0 {
-		perRecord = float64(a.log.Bytes()) / float64(n)
-	}
+	perRecord := meanRecordBytes(a.log.Segments(), a.log.Stats())
 	bytes := int64(min(float64(records)*perRecord, math.MaxInt64/2))
 	summary = fmt.Sprintf("%d records known to be missing, about %d bytes; last fully caught up %s ago", records, bytes, age.Round(time.Millisecond))
 	ok = (f.MaxLossRecords == 0 || records <= uint64(max(0, f.MaxLossRecords))) &&
 		(f.MaxLossBytes == 0 || bytes <= int64(f.MaxLossBytes)) &&
 		(f.MaxLossTime == 0 || age <= f.MaxLossTime)
 	return summary, ok
+}
+
+// meanRecordBytes returns the higher of two means: of the records in the log, and of those since
+// the start. Either may have too few to tell, as after a purge.
+func meanRecordBytes(segments []wal.SegmentInfo, appended wal.Stats) float64 {
+	var bytes, records float64
+	for _, s := range segments {
+		bytes += float64(s.Bytes)
+		records += float64(s.Last + 1 - s.First)
+	}
+	return max(bytes/max(records, 1), float64(appended.Bytes)/float64(max(appended.Records, 1)))
 }
 
 // hookApprovalCache caches the approvals that pre_promote has given since the active was lost.
