@@ -269,6 +269,7 @@ func (a *app) backupProtectCmd() *cobra.Command {
 func (a *app) backupExpireCmd() *cobra.Command {
 	f := &archiveFlags{}
 	var p archive.RetentionPolicy
+	var before string
 	cmd := &cobra.Command{
 		Use: "expire", Short: "Delete old backups and the data that only they need",
 		Long: "Delete backups beyond --keep that are older than --older-than, objects that no backup refers to,\nand archived log from before the oldest remaining backup.\n" +
@@ -276,12 +277,20 @@ func (a *app) backupExpireCmd() *cobra.Command {
 		Example: "  replctl backup expire --keep 7 --plan\n  replctl backup expire --keep 7 --older-than 720h",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if before != "" && cmd.Flags().Changed("keep") {
+				return usageError("give either --before or --keep")
+			}
 			if p.Keep < 1 {
 				return usageError("--keep %d: must be at least 1", p.Keep)
 			}
 			ar, err := a.openArchive(cmd.Context(), f)
 			if err != nil {
 				return err
+			}
+			if before != "" {
+				if p, err = ar.PolicyBefore(cmd.Context(), p, before); err != nil {
+					return withDamageCode(err)
+				}
 			}
 			p.Progress = a.archiveProgress()
 			out, err := ar.Expire(cmd.Context(), p)
@@ -316,9 +325,10 @@ func (a *app) backupExpireCmd() *cobra.Command {
 	}
 	f.register(cmd)
 	cmd.Flags().IntVar(&p.Keep, "keep", 7, "`number` of newest backups to keep")
+	cmd.Flags().StringVar(&before, "before", "", "instead of --keep, delete all that precedes the backup with this `ID`")
 	cmd.Flags().DurationVar(&p.Age, "older-than", 0, "delete only backups older than this")
 	cmd.Flags().DurationVar(&p.Grace, "grace", 24*time.Hour, "keep unreferenced objects for this long, because a backup may be in progress")
-	cmd.Flags().DurationVar(&p.Salvage, "keep-for-salvage", 7*24*time.Hour,
+	cmd.Flags().DurationVar(&p.Salvage, "keep-for-salvage", archive.DefaultSalvage,
 		"keep all log for this long after a restore or rollback, because replctl salvage reads it")
 	cmd.Flags().BoolVar(&p.Plan, "plan", false, "dry run: show what would be deleted")
 	return cmd

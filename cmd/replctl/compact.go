@@ -18,7 +18,8 @@ A node frees disk space by itself, once enough of a key range is deleted. Use th
 the rest at once. It rewrites the whole state, which takes about half a minute for each GB and
 slows down clients. Reads and writes continue, and it is safe to interrupt.
 
-Checkpoints keep their files, and the log its segments, until they are replaced in due course.`
+Checkpoints keep their files, and the log its segments, until they are replaced in due course. To
+erase deleted data, use replctl purge.`
 
 func (a *app) compactCmd() *cobra.Command {
 	return &cobra.Command{

@@ -151,7 +151,8 @@ for --socket.
 	task("Reload or restart a node", a.reloadCmd(), a.mayStopCmd(), a.drainCmd(), a.waitCmd())
 	task("Back up and migrate", a.backupCmd(), a.restoreCmd(), a.checkpointsCmd(), a.importCmd(), a.exportCmd())
 	task("Recover data", a.holdCmd(), a.releaseCmd(), a.divergedCmd(), a.salvageCmd(), a.reseedCmd())
-	task("Verify and maintain", a.verifyCmd(), a.compactCmd(), a.receiptCmd(), a.drillCmd(), a.tortureCmd())
+	task("Verify and maintain", a.verifyCmd(), a.compactCmd(), a.purgeCmd(),
+		a.receiptCmd(), a.drillCmd(), a.tortureCmd())
 	task("Used by Kubernetes and Pacemaker", a.podRoleCmd(), a.podUpdateCmd(), a.resourceCmd())
 	for _, cmd := range root.Commands() {
 		if name := cmd.Name(); name == "switchover" || name == "promote" {

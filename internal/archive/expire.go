@@ -31,10 +31,15 @@ type RetentionPolicy struct {
 	// Grace is how long unreferenced objects are kept, because a running backup may need them. The
 	// default is 24 h.
 	Grace time.Duration
-	Plan  bool // dry run
+	// GraceAfter, if set, limits that to the objects from after this time of the store's clock.
+	GraceAfter time.Time
+	Plan       bool // dry run
 	// Progress, if set, is told how far a backup, and then the log after it, has been read back.
 	Progress func(Progress)
 }
+
+// DefaultSalvage is the [RetentionPolicy.Salvage] of an operator's expiry.
+const DefaultSalvage = 7 * 24 * time.Hour
 
 // isOld reports whether p keeps b only if it is among the newest.
 func (p RetentionPolicy) isOld(b Backup) bool {
@@ -293,7 +298,10 @@ func (e *expiry) isBeforeKept(lsn wal.LSN) bool {
 }
 
 func (e *expiry) removeObjects(ctx context.Context) error {
-	now := time.Now()
+	graceAfter := time.Now().Add(-e.policy.Grace)
+	if e.policy.GraceAfter.After(graceAfter) {
+		graceAfter = e.policy.GraceAfter
+	}
 	used, gone := map[string]bool{}, map[string]bool{}
 	for _, b := range e.kept {
 		for _, f := range b.Files {
@@ -302,7 +310,7 @@ func (e *expiry) removeObjects(ctx context.Context) error {
 	}
 	removeUnused := func(name string, i ObjectInfo) error {
 		object := contentOf(path.Base(name))
-		if used[object] || now.Sub(i.Modified) < e.policy.Grace {
+		if used[object] || i.Modified.After(graceAfter) {
 			return nil
 		}
 		gone[object] = !e.policy.Plan
@@ -319,7 +327,7 @@ func (e *expiry) removeObjects(ctx context.Context) error {
 		err = e.checkConcurrentBackups(ctx, gone)
 	}
 	if !e.policy.Plan {
-		if err := e.store.RemovePartialUploads(ctx, e.objectKey("")+"/", now.Add(-e.policy.Grace)); err != nil {
+		if err := e.store.RemovePartialUploads(ctx, e.objectKey("")+"/", graceAfter); err != nil {
 			e.out.Left = err.Error() // not fatal: it needs an extra permission and only frees space
 		}
 	}

@@ -23,6 +23,7 @@ import (
 	"repld/internal/group/keyrestore"
 	"repld/internal/group/membership"
 	"repld/internal/group/peers"
+	"repld/internal/group/purge"
 	"repld/internal/group/repair"
 	"repld/internal/group/salvage"
 	"repld/internal/group/standbylease"
@@ -155,6 +156,7 @@ type Group struct {
 	History  *history.History
 	Salvage  *salvage.Service
 	Keys     *keyrestore.Service
+	Purge    *purge.Service
 	Drills   *drill.Runner
 
 	// Parts.

@@ -19,6 +19,7 @@ func (g *builder) bindParts() {
 	g.bindProfiler()
 	g.bindCommitPath()
 	g.bindPeerMonitor()
+	g.Purge = g.newPurge()
 	g.peerHandler = g.newPeerHandler()
 	g.roleTasks, g.serviceTasks = g.listTasks()
 }

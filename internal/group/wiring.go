@@ -17,6 +17,7 @@ import (
 	"repld/internal/group/expiry"
 	"repld/internal/group/healthcheck"
 	"repld/internal/group/keyrestore"
+	"repld/internal/group/purge"
 	"repld/internal/group/switchover"
 	"repld/internal/group/syncset"
 	"repld/internal/kv"
@@ -264,6 +265,26 @@ func (g *builder) newKeyRestore() *keyrestore.Service {
 		DiskReserve:      int64(g.o.Disk.Reserve),
 		HasPartialImport: g.importer.HasPartialImport,
 		Restored:         g.notifier.keyRestored,
+	})
+}
+
+func (g *builder) newPurge() *purge.Service {
+	return purge.New(purge.Options{
+		Node:     g.o.Name,
+		Group:    g.o.Group,
+		FS:       g.o.FS,
+		Dir:      g.o.Dir,
+		Archive:  g.o.Archive.Archive,
+		Store:    g.Store,
+		Seq:      g.Seq,
+		Archiver: g.Archiver,
+		API:      g.admin,
+		Status:   g.status.ClusterStatus,
+		Active:   g.Self.Active,
+		Shipping: g.ship.Shipping,
+		Now:      g.clocks.Now,
+		Working:  g.jobs.Working,
+		Retained: g.Salvage.RetainedRows,
 	})
 }
 

@@ -184,6 +184,7 @@ func (n *Node) newServers() (err error) {
 	n.mesh.Handle(peers.StreamLinks, n.serveForwarded)
 	n.serveImportExport()
 	admin.HotKeys.Handle(n.group.API(), n.hotKeys)
+	n.group.Purge.Serve(purgeHost{n})
 	n.mesh.HandleLink(replicate.LinkJoin, n.sendInvitation)
 	return n.sentinelService.open(&n.o, n.group.Roles, n.group.RenewLease, n.group.API(), n.logLimiter, n.logger)
 }

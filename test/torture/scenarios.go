@@ -38,6 +38,7 @@ func scenarios() []scenario {
 		halfBrokenScenario(),
 		fullScenario(),
 		operatorScenario(),
+		purgeScenario(),
 		restoreScenario(),
 	}
 }

@@ -153,6 +153,10 @@ func TestSaturation(t *testing.T) { runShort(t, "saturation", false) }
 // Faults: D2, D21 (power cuts by FS_IOC_SHUTDOWN, all threads stopped, one node on one disk)
 func TestPowerAlone(t *testing.T) { runShort(t, "power-alone", true) }
 
+// R38: purges that are interrupted by kills and power cuts lose no write.
+// Faults: P1, D2 (during a purge)
+func TestPurge(t *testing.T) { runShort(t, "purge", true) }
+
 // TestPower checks R1, R3 and R8 on a real ext4 file system, including during promotions.
 // Faults: D2, D21 (power cuts of one node of three, also at failpoints); D22 (of a candidate: its
 // epoch file is not older than what it was granted)

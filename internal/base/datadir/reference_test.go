@@ -24,6 +24,7 @@ twice survives damage to one copy. An entry that cannot be read never counts as 
 
 A [restore](../operating/backup-and-restore.md) moves aside all that it does not keep, including
 files that are not listed here. The restored copy has its own version of what is rebuilt.
+A [purge](../operating/erase.md) lists the copies that it does not erase, each with its remedy.
 `
 
 func TestDirectoryReference(t *testing.T) {
@@ -34,11 +35,11 @@ func TestDirectoryReference(t *testing.T) {
 		OfShards: "`DATA` in a sharded cluster, or after a restore",
 	} {
 		text += "\n## " + title + "\n\n"
-		text += "| Entry | Purpose | Encoding | If damaged | In a restore |\n|---|---|---|---|---|\n"
+		text += "| Entry | Purpose | Encoding | If damaged | In a restore | In a purge |\n|---|---|---|---|---|---|\n"
 		for _, e := range Entries {
 			if e.Level == Level(level) {
-				text += fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n",
-					e.Pattern, e.Purpose, e.Encoding, e.Damage, e.Restore)
+				text += fmt.Sprintf("| `%s` | %s | %s | %s | %s | %s |\n",
+					e.Pattern, e.Purpose, e.Encoding, e.Damage, e.Restore, e.Purge)
 			}
 		}
 	}

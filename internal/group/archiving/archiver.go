@@ -73,6 +73,8 @@ type Archiver struct {
 	inheritedCheck sync.WaitGroup
 	uncheckedFork  wal.Position // see checkInherited; owned by Run
 
+	hurried atomic.Uint64 // see Hurry
+
 	checkpoints atomic.Int64 // numbers the directories of linkCheckpoint
 	deferred    atomic.Int64 // checks that are reserved, queued or running
 	checks      chan deferredCheck
@@ -292,7 +294,7 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 		if len(frames) > 0 && max(time.Since(frames[0].Time), time.Since(began)) >= a.o.Archive.Interval {
 			break
 		}
-		if len(frames) > 0 && a.isAwaited() {
+		if len(frames) > 0 && (a.isAwaited() || uint64(frames[0].First) <= a.hurried.Load()) {
 			break
 		}
 		if current, _ := a.duty(); !current {
@@ -316,6 +318,9 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 	}
 	return frames, nil
 }
+
+// Hurry has the records up to lsn archived without waiting for the interval.
+func (a *Archiver) Hurry(lsn wal.LSN) { a.hurried.Store(uint64(lsn)) }
 
 // isAwaited reports whether a restore is waiting for the next chunk.
 func (a *Archiver) isAwaited() bool {

@@ -32,6 +32,13 @@ func (a *Archiver) setBackupAlarm(cause *string, text string) {
 	}
 }
 
+// ScheduleFails reports whether the last scheduled backup or expiry of this node has failed.
+func (a *Archiver) ScheduleFails() bool {
+	a.alarm.Lock()
+	defer a.alarm.Unlock()
+	return a.alarm.schedule != ""
+}
+
 // backupRetryInterval is the longest delay after a failed attempt.
 const backupRetryInterval = 10 * time.Minute
 

@@ -23,6 +23,11 @@ func (s *Scheduler) Backlogs() map[string]time.Duration {
 	return all
 }
 
+// Working reports whether a job has been behind for seconds, and has no alarm.
+func (s *Scheduler) Working(job string) bool {
+	return s.Backlogs()[job] > 2*time.Second && s.o.Alarms.Get(AlarmPrefix+job) == ""
+}
+
 func age(since time.Time) time.Duration {
 	if since.IsZero() {
 		return 0

@@ -121,14 +121,7 @@ func (r *retention) trim() error {
 	if full && r.needsKnown != nil && r.needsKnown() {
 		target = max(target, r.lastUnneededLSN(lsn, ok))
 	}
-	target = r.keepForSeeding(r.keepForSalvage(target))
-	r.truncateMu.Lock() // prevents a rewind below the flushed position
-	defer r.truncateMu.Unlock()
-	flushed, err := r.flushForTrim(target)
-	if err != nil {
-		return err
-	}
-	removed, err := r.log.TruncateHead(min(target, flushed))
+	removed, err := r.truncate(r.keepForSeeding(r.keepForSalvage(target)))
 	if removed > 0 {
 		level := slog.LevelInfo
 		if r.prompt {
@@ -141,6 +134,17 @@ func (r *retention) trim() error {
 		return errors.Join(err, r.log.RemoveSpares())
 	}
 	return err
+}
+
+// truncate removes the segments up to target that the state does not need, and counts them.
+func (r *retention) truncate(target wal.LSN) (int, error) {
+	r.truncateMu.Lock() // prevents a rewind below the flushed position
+	defer r.truncateMu.Unlock()
+	flushed, err := r.flushForTrim(target)
+	if err != nil {
+		return 0, err
+	}
+	return r.log.TruncateHead(min(target, flushed))
 }
 
 // lastUnneededLSN returns the last LSN of the closed segments, or, if the log is needed from some

@@ -110,6 +110,13 @@ func (s *Store) CreateCheckpoint(ctx context.Context) error {
 // CreateCheckpointWithDigest is like [Store.CreateCheckpoint], and also waits for the digest. It
 // interrupts the digests that run in the background, and requests them again.
 func (s *Store) CreateCheckpointWithDigest(ctx context.Context) error {
+	return s.awaitDigest(ctx, s.Ring.Take)
+}
+
+// awaitDigest runs a creation with a digest at full speed, ahead of the digests in the background.
+func (s *Store) awaitDigest(
+	ctx context.Context, create func(context.Context) (snapshot.Checkpoint, error),
+) error {
 	if s.o.DigestRate == 0 {
 		defer s.Ring.LiftRate()()
 	}
@@ -119,7 +126,7 @@ func (s *Store) CreateCheckpointWithDigest(ctx context.Context) error {
 	if stop := s.stopDigests.Load(); stop != nil {
 		(*stop)()
 	}
-	_, err := s.Ring.Take(ctx)
+	_, err := create(ctx)
 	return err
 }
 

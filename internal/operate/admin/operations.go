@@ -175,6 +175,18 @@ var (
 	Compact = declare(Op[CompactRequest, CompactResult]{
 		Path: "/v1/compact", Field: "compact", RunsOn: NamedNode, MinProtocol: 5,
 	})
+	// Purge erases deleted values from the files of all data nodes.
+	Purge = declare(Op[PurgeRequest, PurgeResult]{
+		Path: "/v1/purge", Field: "purge", OmitFailed: true, RunsOn: ActiveNode,
+		NoActive: "cannot purge: there is no active node; see replctl status",
+		ReadOnly: func(r PurgeRequest) bool { return !r.Force },
+		Refusal:  func(w Options) error { return w.errHoldsNoData("run the command on a data node") },
+	})
+	// PurgeMember runs one step of that on one node.
+	PurgeMember = declare(Op[PurgeStepRequest, PurgeStepResult]{
+		Path: "/v1/purge/step", Field: "step", OmitFailed: true, RunsOn: NamedNode,
+		ReadOnly: func(r PurgeStepRequest) bool { return r.Step == PurgeInspect },
+	})
 	// Follow starts, reports on or ends a live import from a running Redis.
 	Follow = declare(Op[FollowRequest, FollowResult]{
 		Path: "/v1/follow", Field: "follow", Detached: true, RunsOn: ActiveNode,

@@ -147,7 +147,7 @@ func (d Dir) moveDataAside() error {
 		return err
 	}
 	// The slash makes it fail for a link, whose target is where the data has to be.
-	err := os.Rename(d.Data()+"/", d.Data()+".replaced-"+time.Now().UTC().Format(timeInName))
+	err := os.Rename(d.Data()+"/", d.Data()+replacedInfix+time.Now().UTC().Format(timeInName))
 	if err != nil {
 		return fmt.Errorf("the load cannot replace %s (%w): remove the link or mount there",
 			d.Data(), err)

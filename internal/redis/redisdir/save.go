@@ -144,7 +144,7 @@ func (f *Files) keepOriginals(s survey) error {
 	}
 	written := time.Unix(0, newest(s.files)).UTC().Format(timeInName)
 	for _, original := range s.files {
-		kept := filepath.Join(filepath.Base(f.d.Data())+".original", written, original.Name)
+		kept := filepath.Join(filepath.Base(f.d.Data())+originalSuffix, written, original.Name)
 		dir := filepath.Dir(f.d.join(kept))
 		if err := durable.MakeDir(vfs.Default, dir); err != nil {
 			return err

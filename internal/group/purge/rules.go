@@ -1,0 +1,105 @@
+package purge
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
+	"repld/wal"
+)
+
+// This file has the pure rules of a purge.
+
+// dataNodes returns the data nodes in the order of their turns, the coordinator last.
+func dataNodes(c admin.ClusterStatus) (nodes []admin.NodeStatus) {
+	for _, n := range c.Nodes {
+		if n.Role != admin.RoleWitness && n.Node != c.ReportedBy {
+			nodes = append(nodes, n)
+		}
+	}
+	return append(nodes, coordinatorOf(c))
+}
+
+func coordinatorOf(c admin.ClusterStatus) admin.NodeStatus {
+	return c.Nodes[slices.IndexFunc(c.Nodes, func(n admin.NodeStatus) bool { return n.Node == c.ReportedBy })]
+}
+
+// acknowledged returns how far a node is known to have the coordinator's log. Its own position
+// proves nothing, because its log may have diverged.
+func acknowledged(c admin.ClusterStatus, node string) (_ wal.LSN, streams bool) {
+	own := coordinatorOf(c)
+	if node == own.Node {
+		return own.Committed, true
+	}
+	for _, s := range own.Standbys {
+		if s.Node == node && s.State == "stream" {
+			return s.Durable, true
+		}
+	}
+	return 0, false
+}
+
+// archiveEnds returns how far each archive of the group is known to reach, by its URL.
+func archiveEnds(c admin.ClusterStatus) map[string]wal.LSN {
+	ends := map[string]wal.LSN{}
+	for _, n := range c.Nodes {
+		a := n.Archive
+		if a == nil || (n.ShipSource != "" && !a.Archives) {
+			continue
+		}
+		var end wal.LSN
+		if a.Archives && a.Gap == 0 && a.Error == "" {
+			end = a.Archived.LSN
+		}
+		ends[a.URL] = max(ends[a.URL], end)
+	}
+	return ends
+}
+
+// trimLimit returns the need that keeps the most log. jobs has those of each node that has
+// answered. Nothing may go while the needs of a data node are unknown.
+func trimLimit(c admin.ClusterStatus, jobs map[string][]admin.LogNeed) admin.LogNeed {
+	var needs []admin.LogNeed
+	for _, n := range dataNodes(c) {
+		own, answered := jobs[n.Node]
+		need := admin.LogNeed{By: "node " + n.Node}
+		if answered && n.Error == "" {
+			need.After, _ = acknowledged(c, n.Node)
+		}
+		needs = append(needs, need)
+		for _, job := range own {
+			needs = append(needs, admin.LogNeed{After: job.After, By: job.By + " on " + n.Node})
+		}
+	}
+	for _, end := range archiveEnds(c) {
+		needs = append(needs, admin.LogNeed{After: end, By: "the archive"})
+	}
+	return slices.MinFunc(needs, func(a, b admin.LogNeed) int { return cmp.Compare(a.After, b.After) })
+}
+
+// objectGrace is how long the schedule keeps an object that no backup needs.
+const objectGrace = 24 * time.Hour
+
+// archiveLifetime returns how long the schedule keeps what precedes a backup, or 0 for ever. took
+// is the duration of a backup, which lengthens each interval but does not count as retained time.
+func archiveLifetime(a settings.Archive, took time.Duration) time.Duration {
+	if a.Retain <= 0 || a.BackupEvery <= 0 {
+		return 0
+	}
+	intervals := max(a.Retain, objectGrace)/a.BackupEvery + 2
+	return intervals * (a.BackupEvery + took)
+}
+
+// mayHaveValue reports whether a saved reply says more than whether its write has succeeded.
+func mayHaveValue(reply []byte) bool {
+	if len(reply) > 0 && reply[0] < ' ' { // a result of REPLD.ONCE begins with its RESP version
+		reply = reply[1:]
+	}
+	switch string(reply) {
+	case "", "+OK\r\n", ":0\r\n", ":1\r\n", "$-1\r\n", "*-1\r\n", "_\r\n":
+		return false
+	}
+	return true
+}

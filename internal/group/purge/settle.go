@@ -1,0 +1,172 @@
+package purge
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"repld/internal/base/plural"
+	"repld/internal/base/sleep"
+	"repld/internal/collection"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+)
+
+// awaitedResults is the longest wait for the expiry of a saved reply. It covers those of standbys.
+const awaitedResults = 2 * time.Minute
+
+// settle lets the active remove the rows that still have deleted values.
+func (r *run) settle(ctx context.Context, st *kv.Store) error {
+	now := r.o.Now()
+	lastReply, err := r.surveyResults(ctx, st)
+	if err != nil {
+		return err
+	}
+	retained, kept := r.o.Retained(ctx), false
+	isRetained := func(id kv.ID) bool {
+		kept = kept || retained.Has(id)
+		return retained.Has(id)
+	}
+	due := func(kind kv.Work) *kv.Deletions { return st.DueDeletions(kind, now, isRetained) }
+	for _, j := range []deletionJob{ // in the order in which they make work for each other
+		{"key-expiry", due(kv.WorkKeys)},
+		{"field-expiry", due(kv.WorkFields)},
+		{"flushed-keys", due(kv.WorkAbandoned)},
+		{"removed-ranges", st.RemovedRanges()},
+		{"garbage", due(kv.WorkGarbage)},
+	} {
+		if err := r.awaitJob(ctx, j); err != nil {
+			return err
+		}
+	}
+	if kept {
+		r.remain(r.untilNextPurge("deleted large values that a salvage may need",
+			"seven days after the last restore or rollback, or once its records are removed"))
+	}
+	if err := r.renewBounds(ctx, st.NextID()); err != nil {
+		return err
+	}
+	if wait := lastReply.Sub(r.o.Now()); wait > 0 {
+		r.say("waiting %v for saved replies to expire", wait.Round(time.Second))
+		if err := sleep.For(ctx, wait); err != nil {
+			return err
+		}
+	}
+	return r.awaitJob(ctx, deletionJob{"result-expiry", st.DueDeletions(kv.WorkResults, lastReply, nil)})
+}
+
+// surveyResults returns when the saved replies expire that are worth waiting for, and reports the
+// others.
+func (r *run) surveyResults(ctx context.Context, st *kv.Store) (time.Time, error) {
+	limit := r.o.Now().Add(awaitedResults).UnixMilli()
+	var awaited, last, later int64
+	err := st.EachResult(ctx, func(result kv.Result) {
+		switch {
+		case !mayHaveValue(result.Reply):
+		case result.ExpireAt <= limit:
+			awaited = max(awaited, result.ExpireAt)
+		default:
+			later++
+			last = max(last, result.ExpireAt)
+		}
+	})
+	if later > 0 {
+		what := plural.Count(later, "saved result") + " of REPLD.ONCE or of forwarded commands"
+		r.remain(r.untilNextPurge(what, "after "+formatTime(time.UnixMilli(last))))
+	}
+	return time.UnixMilli(awaited), err
+}
+
+// deletionJob is a background job with the work that a purge waits for.
+type deletionJob struct {
+	name string
+	*kv.Deletions
+}
+
+// awaitJob waits for as long as a job makes progress, and reports what it leaves.
+func (r *run) awaitJob(ctx context.Context, j deletionJob) error {
+	const poll, reportEvery = 100 * time.Millisecond, 10 * time.Second
+	for progressed, reported := time.Now(), time.Now(); ; {
+		moved, err := j.Advance()
+		if err != nil || j.Done() {
+			return err
+		}
+		if moved || r.o.Working(j.name) {
+			progressed = time.Now()
+		}
+		if time.Since(progressed) > patience {
+			r.remain(r.untilNextPurge("data that the background job "+j.name+" has not deleted",
+				"once replctl status shows no alarm and no import"))
+			return nil
+		}
+		if time.Since(reported) > reportEvery {
+			reported = time.Now()
+			r.say("waiting for the background job %s", j.name)
+		}
+		if err := cmp.Or(r.checkRole(), sleep.For(ctx, poll)); err != nil {
+			return err
+		}
+	}
+}
+
+// boundsCursor is a position in the indexes of all collections.
+type boundsCursor struct {
+	ids   kv.IDRange
+	bound []byte
+}
+
+// renewBounds calls [collection.RenewBounds] for the collections before end.
+func (r *run) renewBounds(ctx context.Context, end kv.ID) error {
+	at := boundsCursor{ids: kv.IDRange{Next: 1, End: end}}
+	for reported := time.Now(); !at.ids.Empty(); {
+		var next boundsCursor
+		err := r.convert(ctx, func(t *kv.Txn) (err error) {
+			next, err = at.advance(t)
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("renew the bounds of sorted sets: %w; see replctl verify", err)
+		}
+		at = next
+		if time.Since(reported) > 5*time.Second {
+			reported = time.Now()
+			r.emit(admin.Event{Message: "checking sorted sets", Percent: 100 * float64(at.ids.Next) / float64(end)})
+		}
+	}
+	return nil
+}
+
+// advance evaluates one record. Each of its few reads may need the disk, and restart it.
+func (c boundsCursor) advance(t *kv.Txn) (boundsCursor, error) {
+	const readsPerRecord = 8
+	for left := readsPerRecord; left > 0 && !c.ids.Empty(); left-- {
+		id, err := t.FirstID(c.ids)
+		if id != c.ids.Next {
+			c.ids.Next, c.bound = id, nil
+		}
+		if err != nil || c.ids.Empty() {
+			return c, err
+		}
+		var ranges int
+		db, key, err := t.SelectOwner(id)
+		if err == nil && db != kv.NoDatabase {
+			c.bound, ranges, err = collection.RenewBounds(t, key, c.bound, left)
+		}
+		if err != nil {
+			return c, err
+		}
+		if left -= ranges; ranges == 0 || c.bound == nil {
+			c.ids.Next, c.bound = id+1, nil
+		}
+	}
+	return c, nil
+}
+
+// convert writes a record that no client notices. It sees expired keys too.
+func (r *run) convert(ctx context.Context, fn func(*kv.Txn) error) error {
+	return r.o.Seq.WriteRecord(ctx, time.UnixMilli(0), func(t *kv.Txn) error {
+		t.MarkConversion()
+		return fn(t)
+	})
+}

@@ -1,0 +1,241 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/archive"
+	"repld/internal/base/datadir"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/settings"
+	"repld/test/support/bubble"
+	"repld/test/support/marked"
+	"repld/test/support/respclient"
+)
+
+var forcedPurge = admin.PurgeRequest{Force: true}
+
+func (m *testNode) send(commands ...[]string) {
+	m.t.Helper()
+	conn := respclient.New(m.serve(m.t)(), waitTimeout)
+	for _, args := range commands {
+		if _, err := conn.Do(args...); err != nil {
+			m.t.Fatalf("%.80s: %v", strings.Join(args, " "), err)
+		}
+	}
+}
+
+// deleteSecret leaves the marker in the log, tables and checkpoints of the nodes that apply it.
+func (c *cluster) deleteSecret() {
+	c.deleteAfterCheckpoints([][]string{{"SET", "secret", marked.Marker}}, [][]string{{"DEL", "secret"}})
+}
+
+func (c *cluster) deleteAfterCheckpoints(writes, deletions [][]string) {
+	c.nodes["a"].send(writes...)
+	c.waitSettled("a")
+	for _, m := range c.nodes {
+		requireNoError(c.t, m.group.Store.CreateCheckpoint(c.t.Context()))
+	}
+	c.nodes["a"].send(deletions...)
+	c.waitSettled("a")
+}
+
+// purge requires that exactly the named nodes are reported as purged, and have no marker.
+func (c *cluster) purge(req admin.PurgeRequest, purged, remains string) admin.PurgeResult {
+	c.t.Helper()
+	r, err := admin.Purge.Run(c.t.Context(), c.nodes["a"].api(), req, ignore)
+	requireNoError(c.t, err)
+	var what []string
+	for _, left := range r.Remains {
+		what = append(what, left.What)
+	}
+	if strings.Join(r.Purged, "") != purged || !regexp.MustCompile(remains).MatchString(strings.Join(what, "|")) {
+		c.t.Fatalf("want %q purged, and %q: %+v", purged, remains, r)
+	}
+	for _, name := range c.names {
+		files, err := marked.Files(c.disks[name], "data")
+		if err != nil || (files == nil) != slices.Contains(r.Purged, name) {
+			c.t.Fatalf("%s has the marker in %v: %v", name, files, err)
+		}
+	}
+	return r
+}
+
+// R38: no file has a deleted value after a purge, and the group works as before.
+func TestPurgeErasesEveryType(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := runningPair(t, nil)
+		a := c.nodes["a"]
+		a.send([]string{"CONFIG", "SET", "json-enabled", "yes"})
+		writes, deletions := marked.Commands("key")
+		many := []string{"MSET"}
+		for i := range 3000 {
+			many = append(many, fmt.Sprint(i), marked.Marker)
+		}
+		other := []string{"SELECT", "1"}
+		c.deleteAfterCheckpoints(append(writes, other, many), append(deletions, other, []string{"FLUSHDB"}))
+		plan := c.purge(admin.PurgeRequest{}, "", "^$")
+		if costs := fmt.Sprint(plan.Costs); !strings.Contains(costs, "b drops its checkpoint") {
+			t.Error(costs)
+		}
+		c.purge(forcedPurge, "ab", "^$")
+		c.purge(forcedPurge, "ab", "^$")
+		if a.logStart() == a.logEnd() {
+			t.Error("the log has no frame that tells its time")
+		}
+		c.stop("a")
+		requireNoError(t, c.disks["a"].RemoveAll(a.file(datadir.State)))
+		c.start("a")
+		c.promote("b")
+		c.waitSettled("b")
+		c.nodes["b"].digestNow(t)
+		if c.nodes["a"].get("kept") != "kept" {
+			t.Error("the rebuilt state lacks a key")
+		}
+	})
+}
+
+// R38: a purge names what it has to leave, and its remedy then removes that.
+func TestPurgeNamesWhatRemains(t *testing.T) {
+	bubble.Run(t, "absent standby", func(t *testing.T) {
+		c := startThreeNodes(t, nil)
+		c.deleteSecret()
+		c.stop("c")
+		c.purge(forcedPurge, "", "files of c: it does not answer.*log of b, which node c")
+		c.start("c")
+		c.waitSettled("a")
+		if c.nodes["c"].logStart().LSN != 0 {
+			t.Error("the standby has needed a snapshot")
+		}
+		c.purge(forcedPurge, "abc", "^$")
+	})
+	bubble.Run(t, "lagged and held standbys", func(t *testing.T) {
+		const delay = 5 * time.Second
+		c := startThreeNodes(t, func(name string, o *Options) {
+			if name == "c" {
+				o.Mode, o.ApplyDelay = settings.ModeLagged, delay
+			}
+		})
+		c.deleteSecret()
+		requireNoError(t, c.nodes["b"].group.Hold.Begin("test"))
+		first := c.purge(forcedPurge, "a", "b: it is held.*lagged standby c")
+		if first.EndsByItself() || c.nodes["c"].applied().LSN >= first.LSN {
+			t.Errorf("the lagged standby is at %v: %+v", c.nodes["c"].applied(), first)
+		}
+		requireNoError(t, c.nodes["b"].group.Hold.Release())
+		time.Sleep(delay + time.Second)
+		c.nodes["a"].mustSet("later")
+		c.purge(admin.PurgeRequest{Force: true, ToLSN: first.LSN}, "abc", "^$")
+	})
+	bubble.Run(t, "saved result", func(t *testing.T) {
+		c := newCluster(t, 0, nil, "a")
+		c.start()
+		c.waitSettled("a")
+		pop := []string{"REPLD.ONCE", "id", "125000", "LPOP", "queue"}
+		c.nodes["a"].send([]string{"RPUSH", "queue", marked.Marker}, pop)
+		expires := time.Now().Add(124 * time.Second)
+		c.purge(forcedPurge, "", "1 saved result")
+		time.Sleep(10 * time.Second)
+		if c.purge(forcedPurge, "a", "^$"); time.Now().Before(expires) {
+			t.Error("the result was deleted early")
+		}
+	})
+	bubble.Run(t, "pending salvage", func(t *testing.T) {
+		c := startThreeNodes(t, laggedC)
+		c.nodes["a"].mustSet("kept", "mistake")
+		c.deleteSecret()
+		_, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "SET mistake", AcceptCut: true})
+		requireNoError(t, err)
+		c.waitSettled("c")
+		c.nodes["c"].mustSet("later")
+		for _, left := range c.purge(forcedPurge, "", "diverged.*log of c, which a salvage").Remains {
+			if left.Command[0] == "rm" {
+				_, path, _ := strings.Cut(left.Command[2], "/data/")
+				requireNoError(t, c.disks[left.Node].RemoveAll("data/"+path))
+			}
+		}
+		c.purge(forcedPurge, "abc", "^$")
+	})
+}
+
+// R26, R38: the log stays until it is archived, and only the printed commands change the archive.
+func TestPurgeAndTheArchive(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		store, err := archive.OpenStore("file://" + dir)
+		requireNoError(t, err)
+		faulty := &faultyStore{Store: store}
+		c := runningPair(t, func(_ string, o *Options) {
+			useDefaultHeartbeats(o)
+			o.Archive.Store, o.Archive.BackupEvery, o.Archive.Retain = faulty, time.Hour, time.Hour
+		})
+		a := c.nodes["a"]
+		a.send([]string{"SET", "secret", marked.Marker})
+		old := a.backup(t)
+		ar := c.openArchive(t, dir, "")
+		requireNoError(t, ar.SetProtected(t.Context(), old.ID, true))
+		faulty.down.Store(true)
+		c.deleteSecret()
+		c.purge(forcedPurge, "", "not archived.*which the archive")
+		faulty.down.Store(false)
+		if r := c.purge(forcedPurge, "ab", "protected backup "+old.ID); !r.Remains[1].Until.IsZero() {
+			t.Errorf("the log after a protected backup has an end date: %+v", r)
+		}
+		requireNoError(t, ar.SetProtected(t.Context(), old.ID, false))
+		r := c.purge(forcedPurge, "ab", `^the backups and log in the archive before backup \w+$`)
+		before, err := marked.Files(vfs.Default, dir)
+		requireNoError(t, err)
+		policy, err := ar.PolicyBefore(t.Context(), archive.RetentionPolicy{}, r.Remains[0].Command[4])
+		requireNoError(t, err)
+		_, err = ar.Expire(t.Context(), policy)
+		requireNoError(t, err)
+		if after, err := marked.Files(vfs.Default, dir); !r.EndsByItself() || len(before) < 2 || after != nil || err != nil {
+			t.Errorf("the marker was in %v, and is in %v: %v, %+v", before, after, err, r)
+		}
+	})
+}
+
+func TestPurgeCanBeInterrupted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var free atomic.Uint64
+		free.Store(1 << 40)
+		c := runningPair(t, func(_ string, o *Options) { o.FS = freeSpaceFS{o.FS, free.Load} })
+		c.deleteSecret()
+		purgeWith := func(ctx context.Context, at string, fault func()) (admin.PurgeResult, error) {
+			return admin.Purge.Run(ctx, c.nodes["a"].api(), forcedPurge, func(e admin.Event) {
+				if strings.HasPrefix(e.Message, at) {
+					fault()
+				}
+			})
+		}
+		for _, at := range []string{"finishing", "b: compacting", "b: checking", "a: compacting", "a: checking"} {
+			ctx, cancel := context.WithCancel(t.Context())
+			if _, err := purgeWith(ctx, at, cancel); err == nil {
+				t.Errorf("canceled at %q, but no error", at)
+			}
+			cancel()
+		}
+		r, err := purgeWith(t.Context(), "a: compacting", func() {
+			c.stop("b")
+			c.start("b")
+			c.nodes["a"].mustSet("replicated")
+		})
+		if err != nil || !slices.Equal(r.Purged, []string{"a"}) || r.EndsByItself() {
+			t.Errorf("after a restart of b: %+v, %v", r, err)
+		}
+		free.Store(0)
+		if _, err := purgeWith(t.Context(), "", t.Fail); admin.CodeOf(err) != admin.CodeRefused {
+			t.Errorf("without disk space: %v", err)
+		}
+		free.Store(1 << 40)
+		c.purge(forcedPurge, "ab", "^$")
+	})
+}

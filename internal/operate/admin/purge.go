@@ -1,0 +1,83 @@
+package admin
+
+import (
+	"slices"
+	"time"
+
+	"repld/wal"
+)
+
+// PurgeRequest asks a group to erase what has been deleted or overwritten.
+type PurgeRequest struct {
+	// Force consents to [PurgeResult.Costs]. Without it, the request only plans.
+	Force bool `json:"force,omitempty"`
+	// ToLSN finishes the purge that had this [PurgeResult.LSN], instead of beginning a new one.
+	ToLSN wal.LSN `json:"to_lsn,omitempty"`
+}
+
+// PurgeResult is the plan or the outcome of a purge.
+type PurgeResult struct {
+	Plan bool `json:"plan,omitempty"`
+	// LSN is the last record that may have a purged value. It is an estimate in a plan.
+	LSN   wal.LSN  `json:"lsn"`
+	Costs []string `json:"costs"` // what the purge gives up
+	// Purged lists the nodes whose state, checkpoints and log no longer have such values.
+	Purged  []string  `json:"purged"`
+	Remains []Remnant `json:"remains"`
+	Notes   []string  `json:"notes"` // what a purge does not examine
+}
+
+// EndsByItself reports whether all that remains has an end date.
+func (r PurgeResult) EndsByItself() bool {
+	return !slices.ContainsFunc(r.Remains, func(r Remnant) bool { return r.Until.IsZero() })
+}
+
+// Remnant is a place that may still have deleted values after a purge.
+type Remnant struct {
+	Node string `json:"node,omitempty"` // on which Command runs; "" for any data node
+	What string `json:"what"`
+	// Until is when it is gone without an operator. It is zero if that does not happen.
+	Until time.Time `json:"until,omitzero"`
+	// Command removes it, or is the plan of that, once the condition in When holds.
+	When    string   `json:"when,omitempty"`
+	Command []string `json:"command"`
+}
+
+// PurgeStep is a member's part in a purge; see the design of package group/purge.
+type PurgeStep string
+
+// The steps, in their order.
+const (
+	PurgeInspect PurgeStep = "inspect" // changes nothing
+	PurgeCut     PurgeStep = "cut"
+	PurgeRewrite PurgeStep = "rewrite"
+	PurgeBackUp  PurgeStep = "back-up"
+	PurgeTrim    PurgeStep = "trim"
+)
+
+// PurgeStepRequest is sent by the node that coordinates a purge.
+type PurgeStepRequest struct {
+	Node   string    `json:"node,omitempty"`
+	Step   PurgeStep `json:"step"`
+	Epoch  wal.Epoch `json:"epoch,omitempty"`  // of the coordinator
+	Target wal.LSN   `json:"target,omitempty"` // see [PurgeResult.LSN]
+	// UpTo is the LSN that an inspection awaits in the archive, that a backup must include, or that
+	// a trim must not pass.
+	UpTo wal.LSN `json:"up_to,omitempty"`
+}
+
+// PurgeStepResult is the answer of a member. Each step sets only some fields.
+type PurgeStepResult struct {
+	// LSN is that of the cut, or up to which both state and log are purged after a trim.
+	LSN     wal.LSN   `json:"lsn,omitempty"`
+	Needs   []LogNeed `json:"needs,omitempty"`
+	Costs   []string  `json:"costs,omitempty"`
+	Remains []Remnant `json:"remains,omitempty"`
+	Notes   []string  `json:"notes,omitempty"`
+}
+
+// LogNeed says that the records after an LSN must stay.
+type LogNeed struct {
+	After wal.LSN `json:"after"`
+	By    string  `json:"by"`
+}
