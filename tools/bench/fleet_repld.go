@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"repld/test/support/cgroup"
 	"repld/test/support/clientfleet"
 	"repld/test/support/cluster/harness"
 )
@@ -14,7 +15,7 @@ import (
 type fleetRepld struct {
 	clientfleet.Repld
 	meter   meter
-	cgroups []cgroup
+	cgroups []cgroup.Group
 }
 
 func (r *fleetRepld) initialize(ctx context.Context, o fleetOptions) (err error) {
@@ -46,12 +47,12 @@ func (r *fleetRepld) initialize(ctx context.Context, o fleetOptions) (err error)
 
 func (r *fleetRepld) limitMemory(limit int64) error {
 	for _, n := range r.Cluster.Nodes {
-		g, err := newCgroup(limit)
+		g, err := cgroup.New(limit)
 		if err != nil {
 			return err
 		}
 		r.cgroups = append(r.cgroups, g)
-		n.Wrapper = g.wrapper()
+		n.Wrapper = g.Wrapper()
 	}
 	return nil
 }
@@ -83,7 +84,7 @@ func (r *fleetRepld) close() (err error) {
 		err = r.Cluster.Close()
 	}
 	for _, g := range r.cgroups {
-		err = errors.Join(err, g.remove())
+		err = errors.Join(err, g.Remove())
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package main
+package cgroup
 
 import (
 	"errors"
@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// cgroup is the directory of a memory cgroup that this program has created.
-type cgroup string
+// Group is the directory of a memory cgroup that this program has created.
+type Group string
 
-// newCgroup creates a child of this process's cgroup, and changes no existing one. With cgroup v2,
+// New creates a child of this process's cgroup, and changes no existing one. With cgroup v2,
 // that fails unless the memory controller is already enabled for children.
-func newCgroup(limit int64) (cgroup, error) {
+func New(limit int64) (Group, error) {
 	own, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return "", err
@@ -29,21 +29,21 @@ func newCgroup(limit int64) (cgroup, error) {
 	if _, err := os.Stat(filepath.Join(parent, "cgroup.procs")); err != nil {
 		return "", err
 	}
-	dir, err := os.MkdirTemp(parent, "repld-bench")
+	dir, err := os.MkdirTemp(parent, "repld")
 	if err != nil {
 		return "", err
 	}
 	if err := os.WriteFile(filepath.Join(dir, limitFile), fmt.Append(nil, limit), 0); err != nil {
 		return "", errors.Join(err, os.Remove(dir))
 	}
-	return cgroup(dir), nil
+	return Group(dir), nil
 }
 
-// wrapper returns a command that joins the cgroup and then executes its arguments, so that the
+// Wrapper returns a command that joins the cgroup and then executes its arguments, so that the
 // program sees the limit from its start.
-func (g cgroup) wrapper() []string {
+func (g Group) Wrapper() []string {
 	return []string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, string(g)}
 }
 
-// remove requires that the processes of the cgroup have exited.
-func (g cgroup) remove() error { return os.Remove(string(g)) }
+// Remove requires that the processes of the cgroup have exited.
+func (g Group) Remove() error { return os.Remove(string(g)) }
