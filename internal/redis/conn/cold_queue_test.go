@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"repld/internal/redis/ending"
 )
@@ -48,6 +49,20 @@ func TestColdQueueKeepsLaterInput(t *testing.T) {
 	f.await("the input is reported", func() bool { return f.ready })
 	release()
 	f.expect("a", "b")
+}
+
+// On a shared connection, a request's latency includes its wait for the earlier ones.
+func TestInputCountsFromItsArrival(t *testing.T) {
+	f, release := queued(t, "a\r\n")
+	sent := time.Now()
+	f.send("b\r\n")
+	f.await("the input is reported", func() bool { return f.ready })
+	released := time.Now()
+	release()
+	f.expect("a", "b")
+	if at := *f.session.arrived.Load(); at.Before(sent) || at.After(released) {
+		t.Errorf("it has arrived at %v, not between %v and %v", at, sent, released)
+	}
 }
 
 // The session learns of a close before it executes the queued request.

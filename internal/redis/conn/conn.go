@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -42,6 +43,9 @@ type Conn struct {
 	received          int           // bytes received since partialSince
 	// When the [ioBatch] that resumes the connection has run; zero once that has been used.
 	batchRanAt time.Time
+	// unreadSince is when the poller has reported input that had to wait for an earlier request,
+	// counted from the start of the scheduler. It is 0 if there is none.
+	unreadSince atomic.Int64
 }
 
 // Start serves the connection, and calls onClose when it and its session have been closed.
@@ -330,6 +334,7 @@ func (c *Conn) read() bool {
 			c.outQueue.LastInput.Store(time.Now().UnixNano())
 		}
 		in.Advance(n)
+		c.unreadSince.Store(0) // the poller may have reported the input of an earlier read
 		c.recordRead(n)
 	}
 	if err == nil || (n > 0 && c.end.Allows(ending.Start)) {
@@ -353,11 +358,19 @@ func (c *Conn) read() bool {
 }
 
 func (c *Conn) recordRead(n int) {
+	unread := c.unreadSince.Load()
+	if unread != 0 {
+		c.unreadSince.Store(0)
+	}
 	if n == 0 {
 		c.batchRanAt = time.Time{}
 		return
 	}
-	c.session.InputArrived(c.takeIOTime())
+	at := c.takeIOTime()
+	if unread != 0 {
+		at = c.sched.started.Add(time.Duration(unread))
+	}
+	c.session.InputArrived(at)
 	c.received += n
 	c.sched.opts.Stats.NetInput.Add(uint64(n))
 }

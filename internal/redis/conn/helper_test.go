@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,6 +25,7 @@ import (
 
 // echoSession replies to each command with its name. The command MISS needs the disk twice.
 type echoSession struct {
+	arrived atomic.Pointer[time.Time]
 	Session // the tests reach none of the other methods
 
 	client   info.Client
@@ -70,22 +72,22 @@ func (s *echoSession) RetryWithoutFetch(enqueue func() bool) bool {
 	return s.requeued
 }
 
-func (s *echoSession) SetOnLoop(bool)          {}
-func (s *echoSession) Close()                  {}
-func (s *echoSession) Input() *resp.Reader     { return s.in }
-func (s *echoSession) Output() []byte          { return s.out }
-func (s *echoSession) ClearOutput()            { s.out = nil }
-func (s *echoSession) InputArrived(time.Time)  {}
-func (s *echoSession) OutputSent(time.Time)    {}
-func (s *echoSession) OutputQueued() time.Time { return time.Time{} }
-func (s *echoSession) AcceptsPush() bool       { return s.acceptsPush }
-func (s *echoSession) HasPushRequest() bool    { return s.pushRequested && !s.acceptsPush }
-func (s *echoSession) HasSpareBuffers() bool   { return s.in.HasGrown() }
-func (s *echoSession) ReleaseBuffers()         { s.in.Shrink() }
-func (s *echoSession) StopPushes()             {}
-func (s *echoSession) IsCold() bool            { return s.cold }
-func (s *echoSession) WritesBlocked() bool     { return s.writesBlocked }
-func (s *echoSession) UnblockWrites()          { s.writesBlocked = false }
+func (s *echoSession) SetOnLoop(bool)            {}
+func (s *echoSession) Close()                    {}
+func (s *echoSession) Input() *resp.Reader       { return s.in }
+func (s *echoSession) Output() []byte            { return s.out }
+func (s *echoSession) ClearOutput()              { s.out = nil }
+func (s *echoSession) InputArrived(at time.Time) { s.arrived.Store(&at) }
+func (s *echoSession) OutputSent(time.Time)      {}
+func (s *echoSession) OutputQueued() time.Time   { return time.Time{} }
+func (s *echoSession) AcceptsPush() bool         { return s.acceptsPush }
+func (s *echoSession) HasPushRequest() bool      { return s.pushRequested && !s.acceptsPush }
+func (s *echoSession) HasSpareBuffers() bool     { return s.in.HasGrown() }
+func (s *echoSession) ReleaseBuffers()           { s.in.Shrink() }
+func (s *echoSession) StopPushes()               {}
+func (s *echoSession) IsCold() bool              { return s.cold }
+func (s *echoSession) WritesBlocked() bool       { return s.writesBlocked }
+func (s *echoSession) UnblockWrites()            { s.writesBlocked = false }
 
 func newEchoSession() *echoSession {
 	s := &echoSession{in: resp.NewReader(resp.Limits{})}

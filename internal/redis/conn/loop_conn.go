@@ -84,6 +84,9 @@ func (c *Conn) onReadable(hangup bool, in *ioBatch) {
 	defer c.mu.Unlock()
 	c.ready = true
 	c.hangup = c.hangup || hangup
+	if c.phase != phaseIdle && c.unreadSince.Load() == 0 {
+		c.unreadSince.Store(int64(time.Since(c.sched.started)))
+	}
 	if c.phase == phaseIdle && c.prepareRead() {
 		in.addRead(c)
 	} else if c.phase == phaseWaiting {

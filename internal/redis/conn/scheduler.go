@@ -40,6 +40,7 @@ type Options struct {
 type Scheduler struct {
 	opts        Options
 	ctx         context.Context
+	started     time.Time
 	idleTimeout atomic.Int64 // ns
 	draining    atomic.Bool  // see BeginDrain
 
@@ -55,7 +56,7 @@ type Scheduler struct {
 // NewScheduler returns a Scheduler. When ctx ends, its connections stop waiting for the Backend and
 // close.
 func NewScheduler(ctx context.Context, o Options) *Scheduler {
-	s := &Scheduler{opts: o, ctx: ctx, loopsEnd: make(chan struct{})}
+	s := &Scheduler{opts: o, ctx: ctx, started: time.Now(), loopsEnd: make(chan struct{})}
 	s.SetIdleTimeout(o.IdleTimeout)
 	return s
 }

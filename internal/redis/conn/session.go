@@ -42,7 +42,7 @@ type Session interface {
 
 	// Input returns the reader that takes received bytes.
 	Input() *resp.Reader
-	// InputArrived is called after bytes were added to Input, with the time of their read.
+	// InputArrived is called after bytes were added to Input, with the arrival of the first.
 	InputArrived(at time.Time)
 	// Output returns the replies to send.
 	Output() []byte

@@ -9,8 +9,8 @@ import (
 
 // requestTimer measures the requests of a session for [Options.Latencies]. A connection reads only
 // when it has collected the complete requests in its buffer, so a request has arrived with the
-// latest read. The requests of one read share their clock readings. All times count from the start
-// of the server.
+// latest read. The requests of one read count from the arrival of the first. All times count from
+// the start of the server.
 type requestTimer struct {
 	srv *Server
 
@@ -19,6 +19,7 @@ type requestTimer struct {
 
 	waiting   bool // a command is blocked
 	waitBegan time.Duration
+	waitEnded time.Duration
 
 	unsent  []timedRequests // their replies are in the session's output
 	settled []timedRequests // their replies are in [heldBatches.settled]
@@ -31,7 +32,9 @@ type timedRequests struct {
 }
 
 // InputArrived implements [conn.Session].
-func (s *Session) InputArrived(at time.Time) { s.timer.arrived = at.Sub(s.srv.started) }
+func (s *Session) InputArrived(at time.Time) {
+	s.timer.arrived = max(at.Sub(s.srv.started), s.timer.waitEnded)
+}
 
 // beginWait stops the time for a blocked command, and for those that are pipelined behind it.
 func (t *requestTimer) beginWait() {
@@ -44,7 +47,8 @@ func (t *requestTimer) beginWait() {
 func (t *requestTimer) endWait(now time.Time) {
 	if t.waiting {
 		t.waiting = false
-		t.arrived += now.Sub(t.srv.started) - t.waitBegan
+		t.waitEnded = now.Sub(t.srv.started)
+		t.arrived += t.waitEnded - t.waitBegan
 	}
 }
 
@@ -57,8 +61,12 @@ func (s *Session) timeBatch() {
 	if s.mode == modeSubmit && s.batch.wroteRecord() {
 		s.srv.opts.Latencies.Execute.Observe(t.executed, 1)
 	}
+	if s.relayed {
+		return
+	}
 	// A standby does not learn how much of its wait for the active was that of a blocking command.
-	if s.relayed || (s.mode == modeView && s.batch.mayBlockOnKey()) {
+	if s.mode == modeView && s.batch.mayBlockOnKey() {
+		t.waitEnded = time.Since(t.srv.started)
 		return
 	}
 	r := timedRequests{arrived: t.arrived}
