@@ -238,11 +238,6 @@ func Reindex(t *kv.Txn, key []byte) (err error) {
 	if x == nil || err != nil {
 		return err
 	}
-	if z, ok := x.rows.(*ZSet); ok {
-		if err := z.includeAllRows(); err != nil {
-			return err
-		}
-	}
 	if err := x.drop(); err != nil {
 		return err
 	}

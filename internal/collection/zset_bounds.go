@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"repld/internal/kv"
-	"repld/internal/kv/layout"
 )
 
 // RenewBounds replaces each bound of a large sorted set, and of its count index, that is not a
@@ -38,6 +37,8 @@ func RenewBounds(t *kv.Txn, key, cursor []byte, limit int) (next []byte, ranges 
 	return cursor, ranges, cmp.Or(z.index.writeNodes(), z.saveWithBounds())
 }
 
+// renewOuterBounds only widens them, because a salvage may write rows that were within the former
+// ones. The next pop makes them tight again.
 func (z *ZSet) renewOuterBounds() error {
 	first, err1 := firstKey(z.scanKeys(nil, nil, false))
 	last, err2 := firstKey(z.scanKeys(nil, nil, true))
@@ -47,24 +48,27 @@ func (z *ZSet) renewOuterBounds() error {
 	if first == nil || last == nil {
 		return z.countMismatchError()
 	}
-	if !bytes.HasPrefix(first, z.lowest) || !bytes.HasPrefix(last, z.highest) {
-		z.lowest = z.boundAt(first, z.lowest)
-		z.highest = z.boundAt(last, z.highest)
-		z.changed = true
-	}
+	lowest := blurBound(z.lowest, first, 0, scoreBytes)
+	highest := blurBound(z.highest, last, 0xff, max(len(z.highest), boundBytes))
+	z.changed = !bytes.Equal(lowest, z.lowest) || !bytes.Equal(highest, z.highest)
+	z.lowest, z.highest = lowest, highest
 	return nil
 }
 
-// includeAllRows widens the bounds for rows that were written under those before [RenewBounds].
-func (z *ZSet) includeAllRows() error {
-	for _, reverse := range []bool{false, true} {
-		key, err := firstKey(z.scanWithin(layout.NameRank, nil, nil, nil, nil, reverse))
-		if err != nil || key == nil {
-			return err
-		}
-		z.widenBounds(append([]byte{layout.NameRank}, key...))
+// blurBound keeps only what a bound shares with a live key, and fills that up to size.
+func blurBound(bound, live []byte, fill byte, size int) []byte {
+	same := commonPrefix(bound, live)
+	if same == len(bound) {
+		return bound
 	}
-	return z.saveWithBounds()
+	return slices.Concat(bound[:same], bytes.Repeat([]byte{fill}, max(size-same, 0)))
+}
+
+func commonPrefix(a, b []byte) (n int) {
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return n
 }
 
 // renewBound raises the bound of the range that contains key, until it is a prefix of the range's
@@ -79,13 +83,9 @@ func (x *countIndex) renewBound(key []byte) (next []byte, _ error) {
 	if err != nil || first == nil || bytes.HasPrefix(first, r.from) {
 		return next, err
 	}
-	same := 0
-	for first[same] == r.from[same] {
-		same++
-	}
 	for _, step := range slices.Backward(x.path) {
 		if e := step.entry; e.from > 0 { // the first entry of a node has the bound of its parent
-			e.bound = first[:same+1]
+			e.bound = first[:commonPrefix(first, r.from)+1]
 			step.node.replace(e.from, e.to, e)
 			break
 		}

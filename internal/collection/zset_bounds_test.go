@@ -21,6 +21,13 @@ func renewAll(s *state, between func()) {
 	}
 }
 
+func trimFill(bound []byte, fill byte) []byte {
+	for bytes.HasSuffix(bound, []byte{fill}) {
+		bound = bound[:len(bound)-1]
+	}
+	return bound
+}
+
 // staleBounds counts the bounds that begin no element.
 func (m *zsetModel) staleBounds(s *state) (stale int) {
 	s.edit(m, len(m.want), func(rank int) error {
@@ -28,9 +35,9 @@ func (m *zsetModel) staleBounds(s *state) (stale int) {
 		var bound []byte
 		switch rank {
 		case 0:
-			bound = m.lowest
+			bound = trimFill(m.lowest, 0)
 		case len(m.want) - 1:
-			bound = m.highest
+			bound = trimFill(m.highest, 0xff)
 		case r.rank:
 			bound = r.from
 		}
@@ -65,17 +72,18 @@ func TestRenewBoundsForgetsRemovedMembers(t *testing.T) {
 }
 
 // A salvage writes rows that were within the bounds before they were renewed.
-func TestReindexWidensBounds(t *testing.T) {
+func TestRenewBoundsOnlyWidensTheOuterOnes(t *testing.T) {
 	s := newState(t, 1)
-	m := &zsetModel{score: func(s *state) float64 { return s.Float64() }}
+	m := &zsetModel{score: func(s *state) float64 { return float64(s.IntN(400) - 200) }}
 	s.write((*kv.Txn).RaiseFormat)
 	s.edit(m, 500, func(int) error { return m.grow(s) })
-	s.edit(m, 1, func(int) error {
-		m.lowest, m.highest = AppendScore(nil, 0.4), AppendScore(nil, 0.6)
-		m.changed = true
-		return nil
-	})
-	s.write(func(x *kv.Txn) error { return Reindex(x, key) })
-	s.edit(m, 100, func(int) error { return m.compare(s) })
+	for range 100 {
+		s.edit(m, 4, func(int) error { return errors.Join(m.grow(s), m.shrink(s), m.compare(s)) })
+		lowest, highest := bytes.Clone(m.lowest), bytes.Clone(m.highest)
+		renewAll(s, func() {})
+		if m.staleBounds(s) > 0 || bytes.Compare(m.lowest, lowest) > 0 || bytes.Compare(m.highest, highest) < 0 {
+			t.Fatalf("%x to %x became %x to %x", lowest, highest, m.lowest, m.highest)
+		}
+	}
 	s.finish()
 }
