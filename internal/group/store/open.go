@@ -29,7 +29,7 @@ func logFS(fs vfs.FS) vfs.FS {
 func (s *Store) open() error {
 	o := &s.o
 	o.State.FS, o.State.Dir = o.FS, s.Path(datadir.State)
-	o.State.OnFatal, o.State.OnMark = s.stateFailed, o.Marks.OnMark
+	o.State.OnFatal, o.State.OnMark = s.stateFailed, s.onMark
 	o.State.Logger = o.Logger
 	s.State = newState(o.State, o.DrainTimeout)
 	o.Log.FS, o.Log.Dir = logFS(o.FS), s.Path(datadir.Log)

@@ -150,6 +150,16 @@ func (s *Store) stateFailed(err error) {
 	s.o.Fatal(fmt.Errorf("state: %w", err))
 }
 
+// onMark passes a digest mark on. It drops one that a damaged state replays, because that digest
+// would stop the node after every start (P6).
+func (s *Store) onMark(m kv.DigestMark) {
+	if s.startedDamaged && m.Position.LSN <= s.Recovery.End.LSN {
+		_ = m.Snapshot.Close() // it has read nothing
+		return
+	}
+	s.o.Marks.OnMark(m)
+}
+
 // MarkStateSuspect durably records that the state must be verified at the next start.
 func (s *Store) MarkStateSuspect(why error) error {
 	return durable.ReplaceFile(s.o.FS, s.Path(suspectMarker), []byte(why.Error()+"\n"))
@@ -186,6 +196,7 @@ func (s *Store) verifySuspectState() error {
 		case !isStateDamaged(err):
 			return err
 		case s.o.Alone && !s.logIsComplete():
+			s.startedDamaged = true
 			s.o.Logger.Error("state is damaged and cannot be rebuilt; serving the data that is still readable", "error", err)
 			s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged (%v) and cannot be rebuilt from the log or a peer; restore the data directory from a backup, and check the disk", err))
 		default:

@@ -97,6 +97,8 @@ type Store struct {
 	needs     []func() (wal.LSN, bool) // see RetainLogFor
 	retention *retention
 
+	startedDamaged bool // Open has found damage that it cannot repair
+
 	digestsWanted  chan struct{}                      // capacity 1; see RequestDigests
 	stopDigests    atomic.Pointer[context.CancelFunc] // interrupts the work of RunDigests
 	awaitedDigests atomic.Int32                       // calls of CreateCheckpointWithDigest
