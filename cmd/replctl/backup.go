@@ -306,6 +306,10 @@ func (a *app) backupExpireCmd() *cobra.Command {
 					plural.Count(out.Kept, "backup"), verb,
 					plural.Count(len(out.Backups), "backup"), plural.Count(out.Objects, "object"),
 					plural.Count(out.Chunks, "log chunk"), bytesize.Format(out.Bytes))
+				if before != "" && out.Chunks > 0 {
+					fmt.Fprintln(w, "WARNING: without that log, earlier quarantined writes cannot be salvaged, "+
+						"and a log-shipping standby that has not read it must start again")
+				}
 				if !out.SalvageUntil.IsZero() {
 					fmt.Fprintf(w, "the log is kept until %s, for a salvage after the last restore or rollback; "+
 						"to remove it now, add --keep-for-salvage 0\n", out.SalvageUntil.Format(time.RFC3339))

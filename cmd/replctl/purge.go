@@ -34,11 +34,8 @@ func (a *app) purgeCmd() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			req.Force = req.Force && !plan
 			purge := func(ctx context.Context, c *admin.Client) error { return a.purge(ctx, c, cmd, req, plan) }
-			switch {
-			case !cmd.Flags().Changed("to-lsn"):
+			if req.Resume == "" {
 				return a.forEachGroup(cmd.Context(), purge)
-			case req.ToLSN == 0:
-				return usageError("--to-lsn 0: give the LSN that an earlier purge has printed")
 			}
 			return a.withClient(cmd.Context(), purge)
 		},
@@ -46,8 +43,7 @@ func (a *app) purgeCmd() *cobra.Command {
 	f := cmd.Flags()
 	f.BoolVar(&plan, "plan", false, "dry run: show what the purge gives up, and what would remain")
 	f.BoolVar(&req.Force, "force", false, "give that up, and purge")
-	f.Uint64Var((*uint64)(&req.ToLSN), "to-lsn", 0,
-		"finish the purge that has printed this `LSN`, once a lagged standby has applied it")
+	f.StringVar(&req.Resume, "resume", "", "finish the purge that has printed this `token`")
 	return cmd
 }
 
@@ -71,7 +67,7 @@ func (a *app) purge(
 	return cmp.Or(a.emit(out, func(w io.Writer) { purgeText(w, out, nodeFlags(cmd)) }), verdict)
 }
 
-// purgeText adds flags to each replctl command that it prints.
+// purgeText adds flags to the commands that can run on the local node.
 func purgeText(w io.Writer, r admin.PurgeResult, flags []string) {
 	remains := "deleted values remain in"
 	switch {
@@ -98,10 +94,9 @@ func remnantText(w io.Writer, r admin.Remnant, flags []string) {
 		end = "until " + r.Until.Format(time.RFC3339)
 	}
 	where, command := "", commandLine(r.Command)
-	if len(command) > 0 && command[0] == "replctl" {
+	if r.Node == "" {
 		command = command.with(flags...)
-	}
-	if r.Node != "" {
+	} else {
 		where = " on " + r.Node
 	}
 	fmt.Fprintf(w, "  - %s (%s)\n    %s:\n      %s\n",

@@ -505,10 +505,8 @@ func (a *Archive) verifyRestorable(ctx context.Context, b Backup, chunks []Chunk
 	})
 }
 
-// precedes reports whether c ends at or before every backup. The LSN alone does not tell: after a
+// precedes reports whether no backup continues with c. The LSN alone does not tell: after a
 // promotion that discarded records, a later epoch uses their LSNs again.
 func (c Chunk) precedes(backups []Backup) bool {
-	return !slices.ContainsFunc(backups, func(b Backup) bool {
-		return c.End.LSN > b.Position.LSN || c.End.Epoch > b.Position.Epoch
-	})
+	return !slices.ContainsFunc(backups, func(b Backup) bool { return c.End.Ahead(b.Position) })
 }

@@ -98,9 +98,8 @@ func (o *Older) addBackups(earlier []Backup, b Backup, notes Notes) {
 
 func (o *Older) addLog(chunks []Chunk, b Backup, target wal.LSN) {
 	for _, c := range chunks {
-		isOld := c.First <= target || c.End.Epoch < b.Position.Epoch
-		if isOld && !c.precedes([]Backup{b}) {
-			o.Stuck = fmt.Sprintf("log of epoch %d, until a backup is beyond LSN %d", c.End.Epoch, c.End.LSN)
+		if c.First <= target && !c.precedes([]Backup{b}) {
+			o.Stuck = fmt.Sprintf("the log of LSN %d to %d, which the backup needs", c.First, c.End.LSN)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -283,8 +284,12 @@ func (g *builder) newPurge() *purge.Service {
 		Active:   g.Self.Active,
 		Shipping: g.ship.Shipping,
 		Now:      g.clocks.Now,
-		Working:  g.jobs.Working,
-		Retained: g.Salvage.RetainedRows,
+		History: func() string {
+			h := g.node.Origin.History(g.Log)
+			return fmt.Sprint(g.o.Group, g.historyID(), slices.Max(append(slices.Clone(h.Consented), 0)))
+		},
+		Working: g.jobs.Working,
+		Salvage: g.Salvage,
 	})
 }
 

@@ -18,9 +18,10 @@ func (h purgeHost) Saves() bool {
 
 func (h purgeHost) Save(ctx context.Context) error { return h.n.saver.Save(ctx) }
 
-func (h purgeHost) RedisCopies(before time.Time) ([]string, error) {
+func (h purgeHost) RedisCopies(before time.Time) (dir string, paths []string, err error) {
 	if h.n.o.Redis == nil {
-		return nil, nil
+		return "", nil, nil
 	}
-	return h.n.o.Redis.Dir.CopiesBefore(before)
+	paths, err = h.n.o.Redis.Dir.CopiesBefore(before)
+	return h.n.o.Redis.Dir.Path, paths, err
 }

@@ -1,7 +1,10 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -14,14 +17,21 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
+	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
+	"repld/snapshot"
 	"repld/test/support/bubble"
 	"repld/test/support/marked"
 	"repld/test/support/respclient"
 )
 
 var forcedPurge = admin.PurgeRequest{Force: true}
+
+// resumed returns the request that a purge has named as its remedy.
+func resumed(r admin.PurgeResult) admin.PurgeRequest {
+	return admin.PurgeRequest{Force: true, Resume: r.Remains[0].Command[4]}
+}
 
 func (m *testNode) send(commands ...[]string) {
 	m.t.Helper()
@@ -133,7 +143,7 @@ func TestPurgeNamesWhatRemains(t *testing.T) {
 		requireNoError(t, c.nodes["b"].group.Hold.Release())
 		time.Sleep(delay + time.Second)
 		c.nodes["a"].mustSet("later")
-		c.purge(admin.PurgeRequest{Force: true, ToLSN: first.LSN}, "abc", "^$")
+		c.purge(resumed(first), "abc", "^$")
 	})
 	bubble.Run(t, "saved result", func(t *testing.T) {
 		c := newCluster(t, 0, nil, "a")
@@ -142,9 +152,11 @@ func TestPurgeNamesWhatRemains(t *testing.T) {
 		pop := []string{"REPLD.ONCE", "id", "125000", "LPOP", "queue"}
 		c.nodes["a"].send([]string{"RPUSH", "queue", marked.Marker}, pop)
 		expires := time.Now().Add(124 * time.Second)
-		c.purge(forcedPurge, "", "1 saved result")
+		first := c.purge(forcedPurge, "", "1 saved result")
+		c.purge(resumed(first), "", "1 saved result")
 		time.Sleep(10 * time.Second)
-		if c.purge(forcedPurge, "a", "^$"); time.Now().Before(expires) {
+		c.nodes["a"].send([]string{"REPLD.ONCE", "later", "600000", "INCRBY", "n", "7"})
+		if c.purge(resumed(first), "a", "^$"); time.Now().Before(expires) {
 			t.Error("the result was deleted early")
 		}
 	})
@@ -155,7 +167,9 @@ func TestPurgeNamesWhatRemains(t *testing.T) {
 		_, err := c.nodes["c"].promote(admin.PromoteRequest{Before: "SET mistake", AcceptCut: true})
 		requireNoError(t, err)
 		c.waitSettled("c")
-		c.nodes["c"].mustSet("later")
+		// Only nodes that have rejoined by a snapshot have the records.
+		requireNoError(t, c.disks["c"].RemoveAll(c.nodes["c"].file(datadir.Diverged)))
+		c.nodes["c"].send([]string{"SET", "secret", marked.Marker}, []string{"DEL", "secret"})
 		for _, left := range c.purge(forcedPurge, "", "diverged.*log of c, which a salvage").Remains {
 			if left.Command[0] == "rm" {
 				_, path, _ := strings.Cut(left.Command[2], "/data/")
@@ -186,6 +200,12 @@ func TestPurgeAndTheArchive(t *testing.T) {
 		c.deleteSecret()
 		c.purge(forcedPurge, "", "not archived.*which the archive")
 		faulty.down.Store(false)
+		faulty.noBackups.Store(true)
+		c.purge(forcedPurge, "", "which the archive")
+		faulty.noBackups.Store(false)
+		if plan := c.purge(admin.PurgeRequest{}, "", "^$"); !strings.Contains(plan.Costs[0], "which has LSN") {
+			t.Error(plan.Costs)
+		}
 		if r := c.purge(forcedPurge, "ab", "protected backup "+old.ID); !r.Remains[1].Until.IsZero() {
 			t.Errorf("the log after a protected backup has an end date: %+v", r)
 		}
@@ -237,5 +257,40 @@ func TestPurgeCanBeInterrupted(t *testing.T) {
 		}
 		free.Store(1 << 40)
 		c.purge(forcedPurge, "ab", "^$")
+	})
+}
+
+// A purged single node cannot rebuild its state. A verify that meets damage stops it only once.
+// Faults: P6 (the log replays the mark of that verify)
+func TestPurgedSingleNodeServesWhatIsReadable(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0, nil, "a")
+		c.start()
+		c.waitSettled("a")
+		a, disk := c.nodes["a"], c.disks["a"]
+		for i := range 2000 {
+			a.mustPut(t, fmt.Sprint("key", i), rand.Text())
+		}
+		c.purge(forcedPurge, "a", "^$")
+		table := slices.MaxFunc(a.group.Store.Ring.List()[0].Files, func(x, y snapshot.File) int {
+			return cmp.Compare(strings.Count(x.Name, ".sst")*int(x.Size), strings.Count(y.Name, ".sst")*int(y.Size))
+		})
+		c.stop("a")
+		f, err := disk.OpenReadWrite(disk.PathJoin(a.file(datadir.State), table.Name), vfs.WriteCategoryUnspecified)
+		requireNoError(t, err)
+		_, err = f.WriteAt([]byte("damage"), table.Size/2)
+		requireNoError(t, errors.Join(err, f.Close()))
+		c.start()
+		c.waitSettled("a")
+		a = c.detach("a")
+		_, _ = a.compareDigests(t.Context()) // the node stops meanwhile
+		if err := mustReceive(t, a.ended, "the stop"); !errors.Is(err, kv.ErrCorrupt) {
+			t.Fatal(err)
+		}
+		c.start()
+		time.Sleep(time.Second)
+		if c.nodes["a"].get("key0") == "" {
+			t.Error("an intact key is missing")
+		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"repld/internal/operate/admin"
 )
 
-const expireWhen = "to give up those points in time"
+const expireWhen = "once no restore, salvage or log-shipping standby needs that"
 
 // backUp takes a backup of the rewritten state, and lists what the archive has from before it.
 func (s *step) backUp(ctx context.Context) error {
@@ -76,7 +76,6 @@ func (s *Service) archiveRemnants(id string, older archive.Older, date time.Time
 	rest := remnant("the backups and log in the archive before backup "+id,
 		expireWhen, "backup", "expire", "--before", id, "--plan")
 	if !older.SalvageUntil.IsZero() {
-		rest.When += ", and any pending salvage"
 		rest.Command = append(rest.Command, "--keep-for-salvage", "0")
 	}
 	if older.Protected == nil && older.Stuck == "" {

@@ -20,7 +20,10 @@ func (s *step) listCopies(saved time.Time) error {
 	if filepath.Base(dir) == datadir.GroupDirPrefix+s.o.Group {
 		errs = append(errs, s.listDataDir(filepath.Dir(dir)))
 	}
-	paths, err := s.host.RedisCopies(saved)
+	redisDir, paths, err := s.host.RedisCopies(saved)
+	if redisDir != "" {
+		s.addUnexamined("any other file in " + redisDir)
+	}
 	for _, path := range paths {
 		s.addCopy(path, "earlier data in the directory of Redis")
 	}
@@ -110,6 +113,7 @@ func (s *step) hasData(path string) bool {
 }
 
 func describeCopy(node, path, purpose string) string {
+	purpose, _, _ = strings.Cut(purpose, " (R") // the number of a rule
 	return path + " on " + node + ": " + strings.ToLower(purpose[:1]) + purpose[1:]
 }
 
@@ -124,7 +128,7 @@ func (s *step) addCopy(path, purpose string) {
 		Node:    s.o.Node,
 		What:    describeCopy(s.o.Node, path, purpose),
 		When:    "if no salvage, restore or transfer needs it",
-		Command: []string{"rm", "-r", path},
+		Command: []string{"rm", "-rf", path},
 	})
 }
 

@@ -85,6 +85,9 @@ func (s *step) say(doing string, percent float64) {
 
 func (s *step) inspect() error {
 	s.out.Needs = s.o.Store.JobNeeds()
+	if fork, pending := s.o.Salvage.PendingFork(); pending && s.o.Archiver.Status() == nil {
+		s.out.Needs = append(s.out.Needs, admin.LogNeed{After: fork, By: "a salvage of the quarantined records"})
+	}
 	if s.UpTo != 0 {
 		s.o.Archiver.Hurry(s.UpTo)
 		return nil

@@ -10,26 +10,29 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/wal"
 )
 
 // plan chooses the members and says what the purge costs. For a dry run, it also forecasts what
 // will remain.
-func (r *run) plan(ctx context.Context, toLSN wal.LSN) error {
+func (r *run) plan(ctx context.Context, resume string) (err error) {
+	if r.scope, err = parseToken(resume, r.o.History()); err != nil {
+		return err
+	}
 	applied := r.o.Store.State.Applied()
 	switch {
 	case r.host.Resharding():
 		return admin.RefusedErrorf("a reshard needs the log and has its own copy: " +
 			"purge after it has ended; see replctl reshard status")
-	case toLSN > applied.LSN:
-		return admin.UsageErrorf("--to-lsn %d is after the last record, %d", toLSN, applied.LSN)
 	case !r.o.Shipping():
 		r.epoch = applied.Epoch
 	}
-	r.out.LSN = cmp.Or(toLSN, applied.LSN)
+	r.out.LSN = cmp.Or(r.scope.target, applied.LSN)
 	status := r.o.Status(ctx, false)
-	r.out.Costs = commonCosts(status, applied.LSN)
+	r.out.Costs = r.commonCosts(ctx, status)
 	r.out.Notes = commonNotes(status)
+	if resume != "" {
+		r.out.Notes = slices.Insert(r.out.Notes, 0, "this covers only what was deleted before the first run")
+	}
 	jobs := map[string][]admin.LogNeed{}
 	for _, n := range dataNodes(status) {
 		r.known = append(r.known, n.Node)
@@ -85,13 +88,14 @@ func (r *run) forecast(ctx context.Context, c admin.ClusterStatus, jobs map[stri
 		}
 	}
 	if len(jobs) < len(r.known) {
-		r.remainLog("the log of all nodes", trimLimit(c, jobs))
+		r.remainLog("the log of all nodes", trimLimit(c, jobs, nil))
 	}
 	if len(archiveEnds(c)) > 0 {
-		left := admin.Remnant{What: "the earlier backups and log in the archive", When: expireWhen}
-		left.Command = r.replctl("backup", "expire", "--before", "ID", "--plan")
-		left.Until = r.archiveDate(0)
-		r.remain(left)
+		r.out.Notes = slices.Insert(r.out.Notes, 0, "the archive keeps its earlier backups and log; "+
+			"the purge adds a backup, and prints their end date and the command that removes them")
+	}
+	if r.scope.target != 0 {
+		return nil
 	}
 	return r.o.Store.State.Use(ctx, func(ctx context.Context, st *kv.Store) error {
 		_, err := r.surveyResults(ctx, st)
@@ -99,28 +103,47 @@ func (r *run) forecast(ctx context.Context, c admin.ClusterStatus, jobs map[stri
 	})
 }
 
-func commonCosts(c admin.ClusterStatus, applied wal.LSN) []string {
-	undo := "there is no archive, so NO EARLIER POINT CAN BE RESTORED or salvaged afterwards"
+func (r *run) commonCosts(ctx context.Context, c admin.ClusterStatus) []string {
+	undo := "there is no archive, so NO POINT BEFORE THE END OF THE PURGE CAN BE RESTORED afterwards"
 	rebuild := "a damaged state can no longer be rebuilt from the log, only from another node"
-	archived := len(archiveEnds(c)) > 0
-	if archived {
-		undo = "earlier points can then be restored only from the archive, which takes longer"
+	if len(archiveEnds(c)) > 0 || c.ShipSource() != "" {
+		undo = "points before the end of the purge can then be restored only from the archive" + r.archivedRange(ctx)
 		rebuild += " or the archive"
-	}
-	if !archived && len(dataNodes(c)) == 1 {
+	} else if len(dataNodes(c)) == 1 {
 		rebuild = "A DAMAGED STATE CAN NO LONGER BE REBUILT, because this node is the only copy"
 	}
 	if slices.ContainsFunc(c.Nodes, isLagged) {
-		undo += "; a lagged standby keeps the points within its delay"
+		undo += "; a lagged standby can still be promoted to a point within its delay"
 	}
-	return []string{undo, rebuild, fmt.Sprintf("positions of the change feed up to LSN %d end, and "+
-		"their readers get TRIMMED; receipts up to there can no longer be checked", applied)}
+	return []string{
+		undo, rebuild,
+		fmt.Sprintf("positions of the change feed up to LSN %d end, and their readers get TRIMMED",
+			coordinatorOf(c).Applied.LSN),
+		"earlier receipts can no longer be checked, and replctl history loses its details",
+	}
+}
+
+// archivedRange says in a plan which points the archive has. It may have been added lately.
+func (r *run) archivedRange(ctx context.Context) string {
+	if !r.out.Plan || r.o.Archiver.Status() == nil {
+		return "; see replctl backup check"
+	}
+	ar, err := r.o.Archiver.Open(ctx)
+	if err != nil {
+		return ", WHICH CANNOT BE READ: " + err.Error()
+	}
+	found, err := ar.Check(ctx, false, nil)
+	if err != nil || len(found.Problems) > 0 {
+		return ", WHICH FAILS ITS CHECK; see replctl backup check"
+	}
+	return fmt.Sprintf(", which has LSN %d to %d for certain", found.From.LSN, found.To.LSN)
 }
 
 func commonNotes(c admin.ClusterStatus) []string {
 	notes := []string{
 		"names of keys can remain in replctl events, the process log and the records of restores",
-		"until a restart, memory can have values, as in SLOWLOG; scripts stay until SCRIPT FLUSH",
+		"the text of scripts is stored: if it has values, run SCRIPT FLUSH before a purge",
+		"memory can have values until a restart, as in SLOWLOG",
 		"free disk blocks, snapshots of volumes, old versions in a bucket, exports, Redis replicas " +
 			"and other clusters are not covered",
 	}
@@ -131,7 +154,8 @@ func commonNotes(c admin.ClusterStatus) []string {
 		}
 	}
 	if left != nil {
-		notes = append(notes, "former members are not covered: "+strings.Join(left, ", "))
+		notes = append(notes, "former members are not covered: on "+strings.Join(left, ", ")+", delete the "+
+			"group's data directory, or what a move has kept in DATA/removed/GROUP/")
 	}
 	if source := c.ShipSource(); source != "" {
 		notes = append(notes, "this node deletes only what "+source+" has deleted, so purge that first")

@@ -50,7 +50,9 @@ func archiveEnds(c admin.ClusterStatus) map[string]wal.LSN {
 			continue
 		}
 		var end wal.LSN
-		if a.Archives && a.Gap == 0 && a.Error == "" {
+		// A position in an earlier epoch may be on a discarded branch.
+		current := a.Archived.Epoch == coordinatorOf(c).End.Epoch
+		if a.Archives && current && a.Gap == 0 && a.Error == "" {
 			end = a.Archived.LSN
 		}
 		ends[a.URL] = max(ends[a.URL], end)
@@ -59,8 +61,8 @@ func archiveEnds(c admin.ClusterStatus) map[string]wal.LSN {
 }
 
 // trimLimit returns the need that keeps the most log. jobs has those of each node that has
-// answered. Nothing may go while the needs of a data node are unknown.
-func trimLimit(c admin.ClusterStatus, jobs map[string][]admin.LogNeed) admin.LogNeed {
+// answered. Nothing may go while the needs of a data node are unknown, or an archive is unsound.
+func trimLimit(c admin.ClusterStatus, jobs map[string][]admin.LogNeed, unsound []string) admin.LogNeed {
 	var needs []admin.LogNeed
 	for _, n := range dataNodes(c) {
 		own, answered := jobs[n.Node]
@@ -73,7 +75,10 @@ func trimLimit(c admin.ClusterStatus, jobs map[string][]admin.LogNeed) admin.Log
 			needs = append(needs, admin.LogNeed{After: job.After, By: job.By + " on " + n.Node})
 		}
 	}
-	for _, end := range archiveEnds(c) {
+	for url, end := range archiveEnds(c) {
+		if slices.Contains(unsound, url) {
+			end = 0
+		}
 		needs = append(needs, admin.LogNeed{After: end, By: "the archive"})
 	}
 	return slices.MinFunc(needs, func(a, b admin.LogNeed) int { return cmp.Compare(a.After, b.After) })

@@ -14,6 +14,7 @@ func TestTrimLimitKeepsEveryNeed(t *testing.T) {
 	type facts struct {
 		active, standby, witness *admin.NodeStatus
 		jobs                     map[string][]admin.LogNeed
+		unsound                  *[]string
 	}
 	conditions := []struct {
 		allows wal.LSN
@@ -26,6 +27,8 @@ func TestTrimLimitKeepsEveryNeed(t *testing.T) {
 		{70, func(f facts) { f.active.Archive.Archived.LSN = 70 }},
 		{60, func(f facts) { f.jobs["a"] = []admin.LogNeed{{After: 95}, {After: 60}} }},
 		{50, func(f facts) { f.jobs["b"] = []admin.LogNeed{{After: 50}} }},
+		{0, func(f facts) { *f.unsound = []string{f.active.Archive.URL} }},
+		{0, func(f facts) { f.active.End.Epoch++ }},
 		{0, func(f facts) { f.active.Archive.Gap = 5 }},
 		{0, func(f facts) { f.active.Archive.Error = "down" }},
 		{0, func(f facts) { f.standby.Archive.URL = "that nobody writes" }},
@@ -42,7 +45,7 @@ func TestTrimLimitKeepsEveryNeed(t *testing.T) {
 			{Node: "b", Archive: &admin.ArchiveStatus{Archived: wal.Position{LSN: 300}}},
 			{Node: "w", Role: admin.RoleWitness},
 		}}
-		f := facts{&c.Nodes[0], &c.Nodes[1], &c.Nodes[2], map[string][]admin.LogNeed{"a": nil, "b": nil}}
+		f := facts{&c.Nodes[0], &c.Nodes[1], &c.Nodes[2], map[string][]admin.LogNeed{"a": nil, "b": nil}, new([]string)}
 		want := wal.LSN(100)
 		for i, condition := range conditions {
 			if set&(1<<i) != 0 {
@@ -50,7 +53,7 @@ func TestTrimLimitKeepsEveryNeed(t *testing.T) {
 				want = min(want, condition.allows)
 			}
 		}
-		if got := trimLimit(c, f.jobs); got.After != want {
+		if got := trimLimit(c, f.jobs, *f.unsound); got.After != want {
 			t.Fatalf("conditions %b: %+v, want %d", set, got, want)
 		}
 	}
@@ -66,6 +69,20 @@ func TestArchiveHasAnEndOnlyWithASchedule(t *testing.T) {
 	} {
 		if got := archiveLifetime(a, time.Minute); got != want {
 			t.Errorf("%+v: %v, want %v", a, got, want)
+		}
+	}
+}
+
+func TestTokenIsOnlyValidAsPrinted(t *testing.T) {
+	for _, s := range []scope{{target: 380}, {lastResult: 1_800_000_000_000}} {
+		token := s.token("g1")
+		if got, err := parseToken(token, "g1"); got != s || err != nil {
+			t.Errorf("%s: %+v, %v", token, got, err)
+		}
+		for _, wrong := range []string{"380", "1" + token, token + "0", s.token("g2")} {
+			if _, err := parseToken(wrong, "g1"); admin.CodeOf(err) != admin.CodeUsage {
+				t.Errorf("%s: %v", wrong, err)
+			}
 		}
 	}
 }

@@ -23,7 +23,8 @@ type run struct {
 	members []admin.NodeStatus // those that have completed all steps so far
 	known   []string           // the data nodes at the start
 	lastCut wal.LSN
-	settled bool // no row after the target has a deleted value
+	unsound []string // the archives whose new backup has failed
+	scope   scope
 	out     admin.PurgeResult
 }
 
@@ -39,20 +40,16 @@ func (s *Service) purge(
 		}
 		defer s.coordinating.Unlock()
 	}
-	if err := r.plan(ctx, req.ToLSN); err != nil || !req.Force {
+	if err := r.plan(ctx, req.Resume); err != nil || !req.Force {
 		return r.out, err
 	}
-	steps := []func(context.Context) error{r.cut, r.rewrite, r.backUp, r.trim}
-	r.settled = true
-	if req.ToLSN == 0 && !s.o.Shipping() {
-		steps = slices.Insert(steps, 0, r.findTarget)
-	}
-	for _, step := range steps {
+	for _, step := range []func(context.Context) error{r.findTarget, r.cut, r.rewrite, r.backUp, r.trim} {
 		err := step(ctx)
 		if err = cmp.Or(context.Cause(ctx), r.checkRole(), err); err != nil {
 			return r.out, fmt.Errorf("the purge is incomplete: %w; run it again", err)
 		}
 	}
+	r.offerResume()
 	return r.out, nil
 }
 
@@ -102,11 +99,16 @@ func (r *run) leaveOut(node, why, when string) {
 }
 
 func (r *run) findTarget(ctx context.Context) error {
+	if r.scope.target != 0 {
+		return nil
+	}
 	r.say("finishing expiry and background deletion")
 	before := len(r.out.Remains)
 	err := r.o.Store.State.Use(ctx, r.settle)
-	r.settled = len(r.out.Remains) == before
 	r.out.LSN = r.o.Store.State.Applied().LSN
+	if len(r.out.Remains) == before {
+		r.scope = scope{target: r.out.LSN}
+	}
 	return err
 }
 
@@ -133,7 +135,8 @@ func (r *run) rewrite(ctx context.Context) error {
 
 // backUp gives each archive a backup without the deleted values.
 func (r *run) backUp(ctx context.Context) error {
-	ends := archiveEnds(r.awaitConsumers(ctx))
+	status := r.awaitConsumers(ctx)
+	ends := archiveEnds(status)
 	for _, url := range slices.Sorted(maps.Keys(ends)) {
 		err := errors.New("no node that uses it has been purged")
 		var done admin.PurgeStepResult
@@ -141,9 +144,16 @@ func (r *run) backUp(ctx context.Context) error {
 			done, err = r.call(ctx, node, admin.PurgeBackUp, ends[url])
 		}
 		if err != nil {
+			r.unsound = append(r.unsound, url)
 			r.remain(r.untilNextPurge(fmt.Sprintf("the archive %s: %v", url, err), "once that is resolved"))
 		}
-		r.remain(done.Remains...)
+		usesAnother := func(n admin.NodeStatus) bool { return n.Archive == nil || n.Archive.URL != url }
+		for _, left := range done.Remains {
+			if !slices.ContainsFunc(dataNodes(status), usesAnother) {
+				left.Node = ""
+			}
+			r.remain(left)
+		}
 	}
 	return nil
 }
@@ -198,15 +208,15 @@ func (r *run) awaitConsumers(ctx context.Context) admin.ClusterStatus {
 
 func (r *run) trim(ctx context.Context) error {
 	status, jobs := r.survey(ctx)
-	limit := trimLimit(status, jobs)
+	limit := trimLimit(status, jobs, r.unsound)
 	r.eachMember(func(n admin.NodeStatus) error {
 		done, err := r.call(ctx, n.Node, admin.PurgeTrim, limit.After)
 		r.remain(done.Remains...)
 		switch {
 		case err != nil:
-		case done.LSN >= r.out.LSN && r.settled:
+		case done.LSN >= r.out.LSN && r.scope.target != 0:
 			r.out.Purged = append(r.out.Purged, n.Node)
-		case done.LSN >= r.out.LSN:
+		case done.LSN >= r.out.LSN: // but its state has rows that are listed
 		case limit.After < r.lastCut && !isLagged(n):
 			r.remainLog("the log of "+n.Node, limit)
 		case isLagged(n):
@@ -230,10 +240,6 @@ func (r *run) remainLog(log string, need admin.LogNeed) {
 }
 
 func (r *run) remainLagged(n admin.NodeStatus) {
-	left := r.untilNextPurge("what the lagged standby "+n.Node+" has yet to delete",
-		"after "+formatTime(r.o.Now().Add(n.ApplyDelay)))
-	if r.settled {
-		left.Command = append(left.Command, "--to-lsn", fmt.Sprint(r.out.LSN))
-	}
-	r.remain(left)
+	r.remain(r.untilNextPurge("what the lagged standby "+n.Node+" has yet to delete",
+		"after "+formatTime(r.o.Now().Add(n.ApplyDelay))))
 }

@@ -9,9 +9,9 @@ import (
 	"repld/internal/base/chanmutex"
 	"repld/internal/base/datadir"
 	"repld/internal/group/archiving"
+	"repld/internal/group/salvage"
 	"repld/internal/group/store"
 	"repld/internal/group/writes"
-	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 )
@@ -32,15 +32,16 @@ type Options struct {
 	Store    *store.Store
 	Seq      *writes.Sequencer
 	Archiver *archiving.Archiver
+	Salvage  *salvage.Service
 	API      *admin.Server
 	Status   func(ctx context.Context, local bool) admin.ClusterStatus
 	Active   func() bool
 	Shipping func() bool      // reports whether the node is a log-shipping standby
 	Now      func() time.Time // the agreed time
+	// History returns a text that changes when committed records of the group are given up.
+	History func() string
 	// Working reports whether a background job has a lasting backlog, and works it off.
 	Working func(job string) bool
-	// Retained returns the deleted collections that a salvage may need.
-	Retained func(context.Context) *kv.IDSet
 }
 
 // Host is the process around a group.
@@ -50,8 +51,9 @@ type Host interface {
 	// Saves reports whether the node keeps the files of Redis up to date, and Save rewrites them.
 	Saves() bool
 	Save(context.Context) error
-	// RedisCopies lists the files in Redis' directory that may have data from before a time.
-	RedisCopies(before time.Time) ([]string, error)
+	// RedisCopies returns the directory of Redis, or "", and the files there that may have data
+	// from before a time.
+	RedisCopies(before time.Time) (dir string, paths []string, err error)
 }
 
 // Service coordinates purges while its node is the active, and takes part in them in any role.

@@ -23,7 +23,7 @@ func (r *run) settle(ctx context.Context, st *kv.Store) error {
 	if err != nil {
 		return err
 	}
-	retained, kept := r.o.Retained(ctx), false
+	retained, kept := r.o.Salvage.RetainedRows(ctx), false
 	isRetained := func(id kv.ID) bool {
 		kept = kept || retained.Has(id)
 		return retained.Has(id)
@@ -64,6 +64,7 @@ func (r *run) surveyResults(ctx context.Context, st *kv.Store) (time.Time, error
 	err := st.EachResult(ctx, func(result kv.Result) {
 		switch {
 		case !mayHaveValue(result.Reply):
+		case r.scope.lastResult != 0 && result.ExpireAt > r.scope.lastResult: // after the first run
 		case result.ExpireAt <= limit:
 			awaited = max(awaited, result.ExpireAt)
 		default:
@@ -71,6 +72,7 @@ func (r *run) surveyResults(ctx context.Context, st *kv.Store) (time.Time, error
 			last = max(last, result.ExpireAt)
 		}
 	})
+	r.scope.lastResult = max(awaited, last, 1)
 	if later > 0 {
 		what := plural.Count(later, "saved result") + " of REPLD.ONCE or of forwarded commands"
 		r.remain(r.untilNextPurge(what, "after "+formatTime(time.UnixMilli(last))))
@@ -119,7 +121,7 @@ type boundsCursor struct {
 // renewBounds calls [collection.RenewBounds] for the collections before end.
 func (r *run) renewBounds(ctx context.Context, end kv.ID) error {
 	at := boundsCursor{ids: kv.IDRange{Next: 1, End: end}}
-	for reported := time.Now(); !at.ids.Empty(); {
+	for reported := time.Now(); !at.ids.Empty() && !r.o.Shipping(); {
 		var next boundsCursor
 		err := r.convert(ctx, func(t *kv.Txn) (err error) {
 			next, err = at.advance(t)

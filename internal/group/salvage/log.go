@@ -63,6 +63,18 @@ func (sv *Service) pendingNeed() (need store.SalvageNeed, until time.Time) {
 	return need, until
 }
 
+// PendingFork returns where the first recent local suffix has left the history. Its salvage needs
+// the log from there on the active, even if this node no longer has that.
+func (sv *Service) PendingFork() (wal.LSN, bool) {
+	saved, _ := wal.ListDiverged(sv.o.FS, sv.o.DivergedDir) // unlisted ones cannot be salvaged
+	for _, d := range saved {
+		if time.Since(d.Time) < retainedTime {
+			return d.From.LSN, true
+		}
+	}
+	return 0, false
+}
+
 // LogStatus describes the log that a node without an archive keeps for salvage, or returns nil.
 func (sv *Service) LogStatus() *admin.SalvageLog {
 	if sv.o.Archive != nil {

@@ -193,9 +193,11 @@ func (op *opCore) streamHandler(o *Options, run untypedFunc) http.HandlerFunc {
 			}
 			ctx = context.WithoutCancel(ctx)
 		}
+		who := requestCaller(r)
+		ctx = context.WithValue(ctx, callerKey{}, who) // for the calls that it makes to other nodes
 		done := func(error) {}
 		if !op.readOnly(req) {
-			done = o.record(requestCaller(r), r.URL.Path, req)
+			done = o.record(who, r.URL.Path, req)
 		}
 		res, err := run(ctx, req, events.emit)
 		done(err)

@@ -180,7 +180,10 @@ var (
 		Path: "/v1/purge", Field: "purge", OmitFailed: true, RunsOn: ActiveNode,
 		NoActive: "cannot purge: there is no active node; see replctl status",
 		ReadOnly: func(r PurgeRequest) bool { return !r.Force },
-		Refusal:  func(w Options) error { return w.errHoldsNoData("run the command on a data node") },
+		Refusal: func(w Options) error {
+			return w.errHoldsNoData("run the command with --group " + w.Witness.Group + " on " +
+				strings.Join(w.Witness.DataNodes(), " or "))
+		},
 	})
 	// PurgeMember runs one step of that on one node.
 	PurgeMember = declare(Op[PurgeStepRequest, PurgeStepResult]{

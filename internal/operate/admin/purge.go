@@ -11,8 +11,9 @@ import (
 type PurgeRequest struct {
 	// Force consents to [PurgeResult.Costs]. Without it, the request only plans.
 	Force bool `json:"force,omitempty"`
-	// ToLSN finishes the purge that had this [PurgeResult.LSN], instead of beginning a new one.
-	ToLSN wal.LSN `json:"to_lsn,omitempty"`
+	// Resume is the token from a [Remnant.Command]. It finishes that purge, instead of beginning
+	// one that covers later deletions too.
+	Resume string `json:"resume,omitempty"`
 }
 
 // PurgeResult is the plan or the outcome of a purge.

@@ -21,7 +21,7 @@ func (e *ChangesLostError) Error() string {
 	if e.Discarded {
 		return fmt.Sprintf("GIVENUP %s is the id to resume from: a promotion discarded the later changes that you have read, up to %s. Copy the keys again, then resume the feed", e.Begin, e.ID)
 	}
-	return fmt.Sprintf("TRIMMED %s is the oldest id from which this node can resume: changes after %s are no longer in its log (wal.retain). Copy the keys again, then resume the feed", e.Begin, e.ID)
+	return fmt.Sprintf("TRIMMED %s is the oldest id from which this node can resume: changes after %s are no longer in its log (wal.retain, or a purge). Copy the keys again, then resume the feed", e.Begin, e.ID)
 }
 
 // cursor is the position of one Read call in the log.

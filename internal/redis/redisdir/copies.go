@@ -2,6 +2,8 @@ package redisdir
 
 import (
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -13,8 +15,11 @@ func (d Dir) CopiesBefore(t time.Time) (paths []string, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	isOld := func(f file) bool { return time.Unix(0, f.Modified).Before(t) }
+	// A rewrite keeps the manifest, without which Redis would start empty.
+	currentAOF := slices.ContainsFunc(files, func(f file) bool { return f.Name != d.DumpName && !isOld(f) })
 	for _, f := range files {
-		if time.Unix(0, f.Modified).Before(t) {
+		if isOld(f) && (f.Name != d.manifest() || !currentAOF) {
 			paths = append(paths, d.join(f.Name))
 		}
 	}
@@ -23,12 +28,15 @@ func (d Dir) CopiesBefore(t time.Time) (paths []string, _ error) {
 		path := d.join(e.Name())
 		kept := path == d.Data()+originalSuffix || strings.HasPrefix(path, d.Data()+replacedInfix)
 		unfinished := path == d.staging() || e.Name() == d.DumpName+requestSuffix
-		if kept || unfinished {
+		if kept || unfinished || redisTemporary.MatchString(e.Name()) {
 			paths = append(paths, path)
 		}
 	}
 	return paths, err
 }
+
+// redisTemporary matches the files that a Redis leaves if it is killed during a save.
+var redisTemporary = regexp.MustCompile(`^temp-.*\.(rdb|aof)$`)
 
 // These follow the name of the data directory; see the package comment.
 const (
