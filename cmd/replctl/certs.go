@@ -104,7 +104,7 @@ func (a *app) writeNodeCerts(r certs.Request, dir string, nodes []string, do fun
 			return err
 		}
 		rows = append(rows, a.newCertRow(filepath.Join(dir, node+".crt"), c))
-		if !namesHost(c) && anyCertNamesHost(dir) {
+		if !certfiles.NamesHost(c) && anyCertNamesHost(dir) {
 			_, _ = fmt.Fprintf(a.err, `warning: unlike other certificates of this CA, %[1]s.crt has no address, so TLS clients will reject it.
   Add its address, and the virtual IP if there is one: replctl certs renew %[1]s --dir %[2]s --host HOST
   Or write all files of a new node: replctl init CLUSTER --add %[1]s=HOST
@@ -114,14 +114,11 @@ func (a *app) writeNodeCerts(r certs.Request, dir string, nodes []string, do fun
 	return a.emitCerts(rows)
 }
 
-// namesHost reports whether c has an address or a host name besides the name of its node.
-func namesHost(c *x509.Certificate) bool { return len(c.IPAddresses) > 0 || len(c.DNSNames) > 1 }
-
 func anyCertNamesHost(dir string) bool {
 	paths, _ := filepath.Glob(filepath.Join(dir, "*.crt"))
 	return slices.ContainsFunc(paths, func(path string) bool {
 		chain, _ := certs.ReadCerts(path)
-		return slices.ContainsFunc(chain, namesHost)
+		return slices.ContainsFunc(chain, certfiles.NamesHost)
 	})
 }
 

@@ -24,6 +24,8 @@ type Options struct {
 	// Lenient is for files that other programs share, such as those of etcd. It accepts a key that
 	// others can read, and skips the CAs that Go cannot parse.
 	Lenient bool
+	// Announced, if set, is the host to which the node sends the clients of a listener.
+	Announced string
 	// Check, if not nil, can refuse files that are valid in themselves.
 	Check  func(*Bundle) error
 	Logger *slog.Logger // default: discards

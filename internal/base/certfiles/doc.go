@@ -7,5 +7,6 @@
 //   - Each new connection gets the files as they are now.
 //   - While they are invalid, the last valid ones stay in use, and the files are read again, at
 //     most once a second. The cause may be one that no attribute of a file shows.
-//   - [Loader.Problems] reports that, and the earliest expiry in the certificate's chain.
+//   - [Loader.Problems] reports that, the earliest expiry in the certificate's chain, and a
+//     certificate for other hosts than the announced one.
 package certfiles

@@ -96,6 +96,9 @@ func (l *Loader) Problems(now time.Time) (problems []string) {
 			"so the previous ones remain in use: "+err.Error())
 	}
 	b := l.loaded.Load()
+	if problem := l.HostProblem(); problem != "" && NamesHost(b.Chain[0]) {
+		problems = append(problems, problem)
+	}
 	left := b.NotAfter().Sub(now)
 	if b.expiring == nil || left >= ExpiryWarning {
 		return problems

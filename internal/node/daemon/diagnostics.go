@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"repld/internal/archive"
+	"repld/internal/base/certfiles"
 	"repld/internal/base/connlimit"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
@@ -54,6 +55,12 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 func (d *daemon) diagnose(ctx context.Context) admin.Checkup {
 	d.files.refresh(ctx) // doctor asks for the status next
 	found := collectDiagnostics(ctx, d.effectiveConfig.Load())
+	for _, l := range inUse(d.clientTLS, d.sentinelTLS) {
+		raisesAlarm := certfiles.NamesHost(l.Current().Chain[0])
+		if problem := l.HostProblem(); problem != "" && !raisesAlarm {
+			found.Unchecked = append(found.Unchecked, problem)
+		}
+	}
 	if d.data != nil {
 		d.data.DiagnoseUsers(&found)
 	}

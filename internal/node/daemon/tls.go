@@ -44,7 +44,11 @@ func openClientCertificates(c *config.Config, logger *slog.Logger) (*certfiles.L
 	}
 	files := certs.Files{CA: c.Client.TLSCA, Cert: c.Client.TLSCert, Key: c.Client.TLSKey}
 	files.Issuers = c.Client.TLSIssuers
-	return openCertificates("client", certfiles.Options{Files: files, Logger: logger})
+	o := certfiles.Options{Files: files, Logger: logger}
+	if c.Sentinel.Listen != "" || c.Slots != "" { // otherwise clients choose the address
+		o.Announced, _, _ = net.SplitHostPort(c.ClientAddr())
+	}
+	return openCertificates("client", o)
 }
 
 func openSentinelCertificates(c *config.Config, logger *slog.Logger) (*certfiles.Loader, error) {
@@ -52,7 +56,9 @@ func openSentinelCertificates(c *config.Config, logger *slog.Logger) (*certfiles
 		return nil, nil
 	}
 	files := certs.Files{CA: c.Sentinel.TLSCA, Cert: c.Sentinel.TLSCert, Key: c.Sentinel.TLSKey}
-	return openCertificates("sentinel", certfiles.Options{Files: files, Logger: logger})
+	o := certfiles.Options{Files: files, Logger: logger}
+	o.Announced, _, _ = net.SplitHostPort(c.SentinelAddr())
+	return openCertificates("sentinel", o)
 }
 
 func openEtcdCertificates(c *config.Config, logger *slog.Logger) (*certfiles.Loader, error) {

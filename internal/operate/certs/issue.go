@@ -176,15 +176,12 @@ func Renew(r Request) (*x509.Certificate, error) {
 }
 
 // hostsOf returns the names and addresses in a certificate; none if it cannot be read.
-func hostsOf(path string) (hosts []string) {
+func hostsOf(path string) []string {
 	all, err := ReadCerts(path)
 	if err != nil {
 		return nil
 	}
-	for _, ip := range all[0].IPAddresses {
-		hosts = append(hosts, ip.String())
-	}
-	return append(hosts, all[0].DNSNames...)
+	return certfiles.Hosts(all[0])
 }
 
 // loadCA reads the signing CA and takes the cluster name from it.

@@ -40,10 +40,13 @@ var kinds = []AlarmKind{
 		"The archive refuses writes or deletions, or is too slow.",
 		"Run `replctl backup check`, correct what it reports, and run `replctl backup create`. " +
 			"If deletions are refused, raise or remove archive.retain."},
-	{"certificate", Warning, "A certificate has expired, expires soon or cannot be loaded.",
-		"A certificate or CA has not been renewed, or its new files are invalid.",
+	{"certificate", Warning,
+		"A certificate has expired, expires soon, cannot be loaded or lacks the node's address.",
+		"A certificate or CA has not been renewed, its new files are invalid, " +
+			"or the node has moved.",
 		"`replctl status` names the file. Correct it, or run `replctl certs renew NODE --dir CA` " +
-			"where you keep the CA, and copy the new certificate to the node."},
+			"where you keep the CA, with any `--host` that the alarm names, " +
+			"and copy the new certificate to the node."},
 	{"clocks-differ", Warning, "The clocks of the nodes differ.",
 		"A machine does not synchronize its clock.",
 		"Run `timedatectl set-ntp true` on each machine."},
