@@ -22,7 +22,7 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 	}
 	all, err := readFolders(dir)
 	if err != nil {
-		return AddNodeResult{}, fmt.Errorf("set --dir to the folder that replctl init wrote: %w", err)
+		return AddNodeResult{}, adviseDir(err)
 	}
 	if err := checkClusterOf(all, cluster); err != nil {
 		return AddNodeResult{}, err

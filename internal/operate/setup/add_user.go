@@ -3,7 +3,6 @@ package setup
 import (
 	"crypto/rand"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,7 +17,7 @@ func AddUser(dir string, u User) (folder string, existed bool, err error) {
 	}
 	written, err := ReadOldCluster(dir)
 	if err != nil {
-		return "", false, fmt.Errorf("set --dir to the folder that replctl init wrote: %w", err)
+		return "", false, adviseDir(err)
 	}
 	folder = filepath.Join(dir, UsersDir, u.Name)
 	if _, err := os.Stat(folder); !errors.Is(err, fs.ErrNotExist) {

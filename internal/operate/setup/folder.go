@@ -85,6 +85,14 @@ func readFolders(dir string) (all []nodeFolder, err error) {
 	}), nil
 }
 
+// adviseDir adds the remedy to an error of [readFolders] that concerns the folder itself.
+func adviseDir(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w; set --dir to the folder that replctl init wrote", err)
+	}
+	return err
+}
+
 func checkClusterOf(folders []nodeFolder, cluster string) error {
 	for _, f := range folders {
 		if f.Cluster != cluster {

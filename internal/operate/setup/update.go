@@ -73,7 +73,7 @@ func inOrder(steps ...func() error) error {
 
 func (u *updater) read() (err error) {
 	if u.folders, err = readFolders(u.Dir); err != nil {
-		return fmt.Errorf("set --dir to the folder that replctl init wrote: %w", err)
+		return adviseDir(err)
 	}
 	var ok bool
 	if u.model, ok = u.withPeers(false); !ok {

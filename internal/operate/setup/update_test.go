@@ -335,3 +335,19 @@ func TestAddCopiesSubfoldersAndLinkedFiles(t *testing.T) {
 	}
 	s.expect("x/more/env", "shared")
 }
+
+func TestOnlyMissingFolderAsksForDir(t *testing.T) {
+	s := newSaved(t, 0)
+	s.edit("b", "sync: {k: 1\n")
+	u := s.request(dReplacesA)
+	_, typo := u.Apply()
+	u.Dir += "-absent"
+	_, absent := u.Apply()
+	text := fmt.Sprint(typo)
+	if strings.Contains(text, "--dir") || !strings.Contains(text, "line") {
+		t.Errorf("a typo: %v", typo)
+	}
+	if !strings.Contains(fmt.Sprint(absent), "set --dir") {
+		t.Errorf("no folder: %v", absent)
+	}
+}
