@@ -146,8 +146,8 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 	}
 	if len(o.Mismatches) > 0 {
 		c.RaiseAlarm("service-differs", fmt.Sprintf(
-			"a failover can lock clients out or stop the archive: %s; copy the settings and restart that node",
-			strings.Join(o.Mismatches, "; ")))
+			"a failover can lock clients out or stop the archive: %s; %s",
+			strings.Join(o.Mismatches, "; "), admin.MismatchRemedy))
 	}
 	if refusesWrites(*c, p) {
 		c.Remedies = failover.Remedies(p)

@@ -49,6 +49,9 @@ func testLimitedStandbyGoesLast(t *testing.T) {
 		}
 		return nil
 	})
+	if got := fmt.Sprint(st.Alarms); !strings.Contains(got, "systemctl reload") {
+		t.Errorf("status does not advise a reload: %s", got)
+	}
 	if plan, err := a.group.Handover.Plan(""); err != nil || plan.Node != "c" {
 		t.Errorf("a switchover would choose %q (%v), want c", plan.Node, err)
 	}

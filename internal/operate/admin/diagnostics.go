@@ -68,3 +68,7 @@ type Finding struct {
 	Message string `json:"says"`
 	Fix     string `json:"cure"` // a command to run or a setting to change
 }
+
+// MismatchRemedy is the advice for [TakeoverForecast.Mismatches].
+const MismatchRemedy = "use the same settings on all data nodes, then: systemctl reload repld; " +
+	"replctl status says if a restart is needed"

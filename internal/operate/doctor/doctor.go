@@ -371,8 +371,7 @@ func (e *diagnosis) checkTakeOver() {
 		e.addWithReasons("take-over", fmt.Sprintf("if %s failed now, no node could be promoted without data loss", e.st.Active), t.Why)
 	}
 	for _, mismatch := range admin.ValueOrZero(t).Mismatches {
-		e.addFinding("", "service-differs", "use the same settings on all data nodes, then: "+
-			reloadCommand+"; replctl status says if a restart is needed",
+		e.addFinding("", "service-differs", admin.MismatchRemedy,
 			"a failover can lock clients out or stop the archive: %s", mismatch)
 	}
 	for _, n := range e.st.Nodes {
