@@ -19,7 +19,7 @@ import (
 
 func (a *app) initCmd() *cobra.Command {
 	c := setup.Cluster{BackupEvery: "1d", Retain: "7d"}
-	var users, members, removed []string
+	var users, members, removed, moved []string
 	var add, from string
 	var encrypt, update bool
 	cmd := &cobra.Command{
@@ -73,9 +73,9 @@ prints this command.`,
 				return a.initJoiningNode(c.Name, c.Dir, add)
 			}
 			if update {
-				return a.updateFolder(c.Name, c.Dir, args[1:], members, removed)
-			} else if members != nil || removed != nil {
-				return usageError("--members and --removed need --update")
+				return a.updateFolder(c.Name, c.Dir, args[1:], members, removed, moved)
+			} else if members != nil || removed != nil || moved != nil {
+				return usageError("--moved, --members and --removed need --update")
 			}
 			for _, arg := range args[1:] {
 				n, err := setup.ParseNode(arg)
@@ -139,6 +139,8 @@ prints this command.`,
 	f.StringArrayVar(&members, "members", nil,
 		"with --update: `GROUP=NODE,...` for each of several groups; a witness is NODE:witness")
 	f.StringSliceVar(&removed, "removed", nil, "with --update: `names` of the nodes that have left")
+	f.StringSliceVar(&moved, "moved", nil,
+		"with --update: `NAME=FORMER_HOST`, to replace it in the node's file and certificate")
 	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance"} {
 		cmd.MarkFlagsMutuallyExclusive("add", "update", inherited)
 	}
@@ -146,6 +148,7 @@ prints this command.`,
 	cmd.MarkFlagsMutuallyExclusive("add", "update", "rehearsal")
 	cmd.MarkFlagsMutuallyExclusive("add", "members")
 	cmd.MarkFlagsMutuallyExclusive("add", "removed")
+	cmd.MarkFlagsMutuallyExclusive("add", "moved")
 	addRedisServerFlag(cmd, &c)
 	return cmd
 }

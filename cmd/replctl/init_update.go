@@ -15,8 +15,13 @@ import (
 )
 
 // updateFolder serves init --update.
-func (a *app) updateFolder(cluster, dir string, nodes, groups, removed []string) error {
+func (a *app) updateFolder(
+	cluster, dir string, nodes, groups, removed, moved []string,
+) (err error) {
 	u := setup.Update{Cluster: cluster, Dir: dir, Removed: removed, Inherits: config.IsInherited}
+	if u.Moved, err = parseMoved(moved); err != nil {
+		return err
+	}
 	for _, arg := range nodes {
 		m, err := setup.ParseMember(arg)
 		if err != nil {
@@ -41,6 +46,7 @@ func (a *app) updateFolder(cluster, dir string, nodes, groups, removed []string)
 	if err != nil {
 		return err
 	}
+	defer printInstalls(a.out, result.Installs)
 	if !result.PeersWritten {
 		_, err = fmt.Fprintf(a.out, "Give each application its %s.\n"+
 			"WARNING: the nodes' folders still list the former members. They need two data "+
@@ -63,21 +69,24 @@ func (a *app) updateFolder(cluster, dir string, nodes, groups, removed []string)
 // namesFolderUpdate makes a command that changes the members end with the one that updates the
 // saved folder.
 func (a *app) namesFolderUpdate(cmd *cobra.Command) *cobra.Command {
-	cmd.PostRun = func(cmd *cobra.Command, _ []string) {
-		plan, _ := cmd.Flags().GetBool("plan")
-		keepsMembers, _ := cmd.Flags().GetBool("actives-only") // false without that flag
-		if plan || keepsMembers || a.oneOfAll || a.format != formatTable {
-			return
-		}
-		line, err := a.folderUpdateCommand(cmd.Context())
-		if err != nil {
-			fmt.Fprintf(a.err, "replctl: the members for the next step are unknown: %v\n", err)
-			line = "replctl init CLUSTER --update NAME=HOST..."
-		}
-		fmt.Fprintf(a.out, "Update the saved folder and the applications' addresses. "+
-			"Beside the folder of init, run:\n  %s\n", line)
-	}
+	cmd.PostRun = func(cmd *cobra.Command, _ []string) { a.printFolderUpdate(cmd, nil) }
 	return cmd
+}
+
+// printFolderUpdate prints that command with further flags, unless cmd has changed nothing.
+func (a *app) printFolderUpdate(cmd *cobra.Command, flags commandLine) {
+	plan, _ := cmd.Flags().GetBool("plan")
+	keepsMembers, _ := cmd.Flags().GetBool("actives-only") // false without that flag
+	if plan || keepsMembers || a.oneOfAll || a.format != formatTable {
+		return
+	}
+	line, err := a.folderUpdateCommand(cmd.Context())
+	if err != nil {
+		fmt.Fprintf(a.err, "replctl: the members for the next step are unknown: %v\n", err)
+		line = "replctl init CLUSTER --update NAME=HOST..."
+	}
+	fmt.Fprintf(a.out, "Update the saved folder and the applications' addresses. "+
+		"Beside the folder of init, run:\n  %s\n", strings.TrimSpace(line+" "+flags.String()))
 }
 
 // folderUpdateCommand asks for the members of all groups, also if --group selects one.

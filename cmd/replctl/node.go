@@ -21,9 +21,9 @@ func (a *app) nodeCmd() *cobra.Command {
 Each command applies to all groups of the node in turn, unless --group selects one.`,
 		Example: "  replctl node list\n  replctl node add d --addr 192.0.2.14:7600\n  replctl node remove c",
 	}
-	cmd.AddCommand(a.nodeListCmd())
+	cmd.AddCommand(a.nodeListCmd(), a.nodeAddressCmd())
 	for _, change := range []*cobra.Command{
-		a.nodeRemoveCmd(), a.nodeAddCmd(), a.nodeReplaceCmd(), a.nodeAddressCmd(),
+		a.nodeRemoveCmd(), a.nodeAddCmd(), a.nodeReplaceCmd(),
 	} {
 		cmd.AddCommand(a.namesFolderUpdate(change))
 	}

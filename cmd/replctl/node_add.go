@@ -131,39 +131,3 @@ func printInheritedDelay(w io.Writer, node string, delay time.Duration) {
 		fmt.Fprintf(w, "  %s is lagged by %s; it starts from a current copy, so it cannot go back to before it joined\n", node, delay)
 	}
 }
-
-func (a *app) nodeAddressCmd() *cobra.Command {
-	var req admin.SetAddressRequest
-	cmd := &cobra.Command{
-		Use:   "set-address NODE HOST:PORT...",
-		Short: "Change the address at which other nodes reach a node",
-		Long: `Change the addresses of NODE, one for each network. The node keeps its data. Also set listen in its
-own configuration; no other file needs to change.
-
-The change is refused (exit code 5) for the active, and for a running node that is unreachable at
-the new address.`,
-		Example: "  replctl node set-address c 192.0.2.33:7600",
-		Args:    cobra.MinimumNArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			req.Node, req.Addrs = args[0], args[1:]
-			return a.forEachGroupOf(cmd.Context(), args[0], func(ctx context.Context, c *admin.Client) error {
-				out, err := admin.SetAddress.Call(ctx, c, req, a.showProgress)
-				if err != nil {
-					return err
-				}
-				return a.emitMembershipChange(out, out.Node+" would keep its address", out.Reasons, func(w io.Writer) {
-					switch {
-					case out.Already:
-						fmt.Fprintf(w, "%s is at %s already\n", out.Node, joinNames(out.Addrs))
-					case out.Plan:
-						fmt.Fprintf(w, "%s would be at %s (now %s)\n", out.Node, joinNames(out.Addrs), joinNames(out.Previous))
-					default:
-						fmt.Fprintf(w, "%s is at %s (was %s)\n", out.Node, joinNames(out.Addrs), joinNames(out.Previous))
-					}
-				})
-			})
-		},
-	}
-	cmd.Flags().BoolVar(&req.Plan, "plan", false, "dry run: show what would happen")
-	return cmd
-}

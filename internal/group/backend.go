@@ -294,9 +294,10 @@ func (b *Backend) Status() backend.Status {
 }
 
 // clientAddr returns where clients reach another node, as it is configured here or else as the node
-// has published it. Cluster mode prefers the latter, as its slot map does.
+// has published it. Cluster mode prefers the latter, as its slot map does. So does a node whose
+// file still has the former address of the other.
 func (b *Backend) clientAddr(node string) string {
-	if b.o.Slots != nil {
+	if b.o.Slots != nil || b.o.hasMoved(node) {
 		return cmp.Or(b.roles.ClientAddr(node), b.o.ClientAddr(node))
 	}
 	return cmp.Or(b.o.ClientAddr(node), b.roles.ClientAddr(node))

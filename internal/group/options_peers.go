@@ -80,6 +80,13 @@ func (o *Options) ClientAddr(node string) string {
 	return cmp.Or(own.Client, p.Client)
 }
 
+// hasMoved reports whether the address of another node differs from the configured one.
+func (o *Options) hasMoved(node string) bool {
+	configured, _ := o.Peers.Find(node)
+	current, _ := o.OtherNodes().Find(node)
+	return configured.Addr != current.Addr
+}
+
 // syncMembers returns the members of the sync set while this node is active: the configured members
 // and any data nodes added since. The active itself is never a member.
 func (o *Options) syncMembers() []string {

@@ -15,9 +15,13 @@ import (
 // dialCheckTimeout limits the test connection to each new address of a node.
 const dialCheckTimeout = 2 * time.Second
 
+// shrinkWait is twice the default of sync.shrink_after.
+const shrinkWait = 10 * time.Second
+
 // SetAddress changes the addresses at which the other nodes reach a node. When it returns, every
 // future active will know them.
 func (c *Manager) SetAddress(ctx context.Context, req admin.SetAddressRequest, emit func(admin.Event)) (r admin.SetAddressResult, err error) {
+	c.awaitShrink(ctx, req.Node, emit)
 	m, all := c.awaitSettled(ctx), c.AllNodes()
 	was, known := all.Without(m.Left...).Find(req.Node)
 	if !known {
@@ -64,6 +68,18 @@ func (c *Manager) SetAddress(ctx context.Context, req admin.SetAddressRequest, e
 		return r, err
 	}
 	return r, c.rewriteToken(ctx, "node "+p.Name+" has another address")
+}
+
+// awaitShrink waits until the sync set does without a node that has just stopped for its move.
+func (c *Manager) awaitShrink(ctx context.Context, node string, emit func(admin.Event)) {
+	if !c.Shrinks("") {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, shrinkWait)
+	defer cancel()
+	_ = c.watchProgress(ctx, node, emit, func(m *failover.Members) (done, on bool) {
+		return m.Unspread(c.Propagation()) == "", true
+	}) // on timeout, checkPreconditions reports the cause
 }
 
 // withAddrs validates the addresses given by an operator and returns p with them.

@@ -27,10 +27,15 @@ func dependsOnMembers(key string) bool {
 	return slices.Contains(keys, key)
 }
 
+// isOwnAddress reports whether a setting is a host and port of the node itself.
+func isOwnAddress(key string) bool {
+	endsKey := func(suffix string) bool { return strings.HasSuffix(key, suffix) }
+	return slices.ContainsFunc([]string{"listen", "announce", "client.tcp", "admin.http"}, endsKey)
+}
+
 // listensElsewhere reports whether a setting gives n an address that its machine may not have.
 func listensElsewhere(n Node, key string, value *yaml.Node) bool {
-	endsKey := func(suffix string) bool { return strings.HasSuffix(key, suffix) }
-	if !slices.ContainsFunc([]string{"listen", "announce", "client.tcp", "admin.http"}, endsKey) {
+	if !isOwnAddress(key) {
 		return false
 	}
 	own := []string{n.Host, "", "0.0.0.0", "::", "127.0.0.1", "::1", "localhost"}

@@ -20,6 +20,8 @@ type Update struct {
 	Members      []Member
 	Groups       []GroupMembers
 	Removed      []string // nodes that have left, now or earlier
+	// Moved has the former host of each node that clients, too, find at its new one.
+	Moved map[string]string
 	// Inherits reports whether a node that joins gets a setting from the cluster.
 	Inherits func(key string, witness bool) bool
 }
@@ -30,6 +32,8 @@ type UpdateResult struct {
 	Warnings []string
 	// Configs lists the members' files, except those that redis-server's arguments complete.
 	Configs []string
+	// Installs has an entry for each node in [Update.Moved].
+	Installs []Install
 	// PeersWritten is false if too few members are left, so that the folders keep the former ones.
 	PeersWritten bool
 }
@@ -48,12 +52,12 @@ type updater struct {
 func (o Update) Apply() (UpdateResult, error) {
 	u := &updater{Update: o}
 	u.Members = slices.Clone(o.Members)
-	if err := inOrder(u.read, u.check); err != nil {
+	if err := inOrder(u.read, u.check, u.checkMoved); err != nil {
 		return u.UpdateResult, err
 	}
 	// The former members leave last, because they may be the only ones with the cluster's settings.
 	// The connections precede the configurations, whose peers have the former addresses.
-	steps := []func() error{u.addFolders, u.writeConnections}
+	steps := []func() error{u.addFolders, u.moveHosts, u.writeConnections}
 	if u.PeersWritten {
 		steps = append(steps, u.writeConfigs, u.removeFolders)
 	}

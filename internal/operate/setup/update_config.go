@@ -153,9 +153,8 @@ func (u *updater) updateOwnAddress(doc *document, m Member) {
 		}
 	}
 	if host != m.Host && host == f.host() {
-		u.warn("clients still find %s at %s; if the machine has lost that address, copy the "+
-			"node's %s and certificate to %s, and repeat this command",
-			m.Name, host, ConfigFile, f.dir)
+		u.warn("clients still find %s at %s; if the machine has lost that address, repeat this "+
+			"command with --moved %[1]s=%[2]s", m.Name, host)
 	}
 }
 
@@ -190,6 +189,7 @@ func (u *updater) updatePeers(doc *document) {
 		if client := field(own, "client"); client != nil {
 			setField(entry, "client", client)
 		}
+		u.moveAddrs(name, field(entry, "heartbeat"))
 		entries = append(entries, entry)
 	}
 	peers.Content = entries

@@ -51,7 +51,8 @@ func (u *updater) writeConnections() error {
 // They may stand for any of the former peers, so only the addresses of new hosts are added.
 func (u *updater) mergeAddrs(path string, listed, current []string) []string {
 	edited := slices.DeleteFunc(slices.Clone(listed), func(addr string) bool {
-		return slices.ContainsFunc(u.folders, func(f nodeFolder) bool { return f.hasHostOf(addr) })
+		return u.isFormerHost(addr) ||
+			slices.ContainsFunc(u.folders, func(f nodeFolder) bool { return f.hasHostOf(addr) })
 	})
 	if len(edited) == 0 {
 		return current
@@ -59,7 +60,7 @@ func (u *updater) mergeAddrs(path string, listed, current []string) []string {
 	u.warn("%s keeps %s: check that against the members, %s",
 		path, strings.Join(edited, ","), strings.Join(current, ","))
 	current = slices.DeleteFunc(slices.Clone(current), func(addr string) bool {
-		return u.model.hasHostOf(addr) && !slices.Contains(listed, addr)
+		return u.model.hasHostOf(addr) && !u.isNewHost(addr) && !slices.Contains(listed, addr)
 	})
 	return inOrderOf(listed, append(edited, current...))
 }
