@@ -206,7 +206,8 @@ func (g *runningGroup) adviseWhileServing(ctx context.Context) string {
 			return "but cannot archive: " + problem
 		}
 	}
-	return "and already has its latest writes; to go back, use --to-time"
+	return "and already has its latest writes; to go back, use --to-time" +
+		adviseMount(ctx, OwnArchive(g.config))
 }
 
 // call sends a request to the coordinator. That does not wait for the archive, because it may have
@@ -343,6 +344,9 @@ func (g *runningGroup) preview(ctx context.Context) error {
 	req.Force = req.Force || g.o.Plan // the plan says whether it is needed
 	req.AllUsers = g.o.Group == "" || len(g.o.Process.Groups) < 2
 	b, err := g.ask(ctx, admin.InstallRequest{Restore: req})
+	if admin.ReasonOf(err) == rules.ReasonServing {
+		return fmt.Errorf("%w%s", err, adviseMount(ctx, OwnArchive(g.config)))
+	}
 	if err != nil {
 		return err
 	}

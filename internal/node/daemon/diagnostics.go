@@ -47,7 +47,7 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 		}
 	}
 	found := host.Check(ctx, o)
-	found.Unchecked = unchecked
+	found.Unchecked = append(found.Unchecked, unchecked...)
 	found.Settings = c.ClusterWideSettings()
 	return found
 }

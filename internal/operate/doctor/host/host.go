@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -54,8 +55,13 @@ func Check(ctx context.Context, o Options) (c admin.Checkup) {
 	l := &checker{o: o}
 	var wg sync.WaitGroup
 	found := make([]admin.Finding, len(o.Archives))
+	notes := make([]string, len(o.Archives))
 	for i, a := range o.Archives {
-		wg.Go(func() { found[i] = l.checkArchive(ctx, a) })
+		wg.Go(func() {
+			if found[i] = l.checkArchive(ctx, a); found[i].Subject == "" {
+				notes[i] = l.describeLocalArchive(a)
+			}
+		})
 	}
 	l.checkDisk(&c)
 	l.checkOpenFileLimit(&c)
@@ -68,6 +74,7 @@ func Check(ctx context.Context, o Options) (c admin.Checkup) {
 			l.findings = append(l.findings, f)
 		}
 	}
+	c.Unchecked = slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 	c.Findings = l.findings
 	return c
 }
