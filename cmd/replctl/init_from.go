@@ -122,7 +122,9 @@ func initRehearsal(w io.Writer, c, old *setup.Cluster) error {
 	if old.ArchiveKey != setup.ArchiveKeyFile {
 		printArchiveKey(w, old)
 	}
-	_, err := fmt.Fprintln(w, "The rehearsal only reads the archive. "+
+	_, err := fmt.Fprintln(w, "WARNING: the rehearsal accepts the real passwords. "+
+		"For a copy with its own, see replctl restore --as.\n"+
+		"The rehearsal only reads the archive. "+
 		"Do not add archive.url, token settings or hooks of the real cluster.")
 	return err
 }

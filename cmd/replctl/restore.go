@@ -76,7 +76,9 @@ replctl init --rehearsal.
 
 With --as, DIR becomes the only node of a new cluster, which cannot join the old one by mistake.
 Start it with that name in its configuration. Additional groups go to DIR/group-NAME. With --group,
-DIR is the directory of that group. A group that is left out does not start empty.
+DIR is the directory of that group. A group that is left out does not start empty. The copy
+has the replicated users of the original. A configuration from replctl init removes them at the
+start; to keep them, delete client.remove_copied_users from it.
 
 You can interrupt and repeat the command. It reuses the download of the group that it was building.
 A node does not start in a partly restored directory.
@@ -247,6 +249,9 @@ func (a *app) restoreNode(
 				restoreText(w, r, latest)
 				writeMistake(w, search.Before, mistake)
 				fmt.Fprintf(w, "  it is node %s of the new cluster %s: use these names in its configuration\n", r.Node, r.Cluster)
+				if r.Users != nil {
+					fmt.Fprintf(w, copiedUsersAdvice, o.Of)
+				}
 				if r.SlotSpace != "" {
 					fmt.Fprintf(w, "  in cluster mode, also set slot_space: %q\n", r.SlotSpace)
 				}
@@ -256,6 +261,10 @@ func (a *app) restoreNode(
 	}
 	return cmp.Or(withRestoreCode(mistake.Explain(err)), checkPartialImport(out.Groups))
 }
+
+const copiedUsersAdvice = `  WARNING: with client.replicated_users, these users of %s can log in to the copy, unless it has
+    client.remove_copied_users too; replctl init sets both
+`
 
 func checkPartialImport(restored []builder.Result) error {
 	if slices.ContainsFunc(restored, func(r builder.Result) bool { return r.PartialImport }) {

@@ -22,6 +22,8 @@ import (
 type Options struct {
 	group.Options
 
+	// RemoveCopiedUsers is client.remove_copied_users.
+	RemoveCopiedUsers bool
 	// LogLost returns the number of dropped log lines, for metrics. It is optional.
 	LogLost func() uint64
 	// TLS secures the connections between nodes. If it is nil, they use plain text.

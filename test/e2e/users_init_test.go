@@ -63,6 +63,12 @@ func TestRotateUserOfInit(t *testing.T) {
 	for _, args := range [][]string{{"doctor"}, rotate, append(rotate, "--finish")} {
 		replctlFails(t, a, "hides the replicated user app", args...)
 	}
+	replctlFails(t, a, "replctl user remove app", "doctor")
+	replctlFails(t, a, "still takes app from client.acl_file", "user", "remove", "app")
+	if out := repeatReplctl(t, a, "user", "list"); !strings.Contains(out, "no replicated users") {
+		t.Error(out)
+	}
+	cluster.Must(t, c.Connect(b.OverSocket(c.User("app"))).Ping(t.Context()).Err())
 }
 
 func TestAddUserWithFolder(t *testing.T) {

@@ -29,6 +29,8 @@ type State interface {
 type AuthorityOptions struct {
 	Node
 	State State
+	// RemoveCopied refuses and removes the users of [MarkCopied].
+	RemoveCopied bool
 	// Write is writes.Sequencer.WriteRecord.
 	Write func(ctx context.Context, now time.Time, fn func(*kv.Txn) error) error
 	// Confirm is backend.Backend.ConfirmActive.
@@ -114,7 +116,7 @@ func (a *Authority) reportLostChanges(t *term) {
 }
 
 // Run confirms each term as it begins, so that the wait for inherited leases does not start only
-// with the first change. It returns when ctx ends.
+// with the first change, and removes copied users. It returns when ctx ends.
 func (a *Authority) Run(ctx context.Context) error {
 	for {
 		select {
@@ -125,6 +127,10 @@ func (a *Authority) Run(ctx context.Context) error {
 		if sleep.For(ctx, retryInterval) == nil && a.o.Enabled { // the gate opens just after Opened
 			a.confirm(a.current()) // if this fails, the next grant or change does it
 		}
+		a.mu.Lock()
+		t := a.mu.term
+		a.mu.Unlock()
+		a.removeCopied(ctx, t)
 	}
 }
 
@@ -167,7 +173,11 @@ func (a *Authority) read(t *term) (*userSet, error) {
 	if t.set != nil && t.set.Version == set.Version {
 		return t.set, nil
 	}
-	if set.Users, err = st.Users(); err != nil {
+	refused, err := a.refusesStored(st) // before the rows, which go together with their mark
+	if err == nil && !refused {
+		set.Users, err = st.Users()
+	}
+	if err != nil {
 		return nil, err
 	}
 	t.set = set

@@ -91,6 +91,9 @@ func (a *Authority) write(t *kv.Txn, req admin.ChangeUsersRequest, file map[stri
 	if t.FormatVersion() < kv.UsersVersion {
 		return nil, admin.RefusedErrorf("replicated users require state version %d: %v", kv.UsersVersion, kv.ErrNotFinalized)
 	}
+	if _, err := a.settleCopied(t); err != nil {
+		return nil, err
+	}
 	before, err := t.Users()
 	if err != nil {
 		return nil, err

@@ -12,6 +12,13 @@
 // under a lease. That includes the active itself, so a deposed one stops like any other node. None
 // of this is persisted: a process starts without users.
 //
+// # Copies
+//
+// A restore under another name marks the users as copied ([MarkCopied]). The mark is in the log, so
+// every later active sees it. One with client.remove_copied_users grants no lease on them, and
+// deletes them. The setting decides, not the restore, because a copy that replaces a lost cluster
+// needs its users.
+//
 // # Lease
 //
 //	holder                                   active

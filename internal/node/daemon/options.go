@@ -35,6 +35,7 @@ func nodeOptions(c *config.Config, logger *slog.Logger) (node.Options, error) {
 		UnsafeSettings: c.SecurityWarnings,
 		AllGroups:      c.AllGroups,
 	}
+	o.RemoveCopiedUsers = c.Client.RemoveCopied
 	if c.FileDir != "" {
 		o.ReshardCredentials = filepath.Join(c.FileDir, setup.ReshardDir)
 	}

@@ -17,7 +17,7 @@ var clusterWideKeys = []string{
 	"insecure", "sync.k", "sync.members", "sync.policy", "sync.shrink_after",
 	"token.store", "token.shared", "token.etcd.endpoints", "token.etcd.prefix",
 	"client.insecure", "client.max_bulk", "client.reads", "client.events", "client.replicated_users",
-	"sentinel.name", "limits.commit_timeout", "heartbeat.proxied",
+	"sentinel.name", "limits.commit_timeout", "heartbeat.proxied", "client.remove_copied_users",
 	"heartbeat.interval", "heartbeat.suspect", "failover.mode", "failover.lease", "failover.preferred", "failover.take_back",
 	"failover.max_loss_records", "failover.max_loss_bytes", "failover.max_loss_time", "archive.url",
 	"limits.size", "evict.policy", "evict.keys", "evict.databases", "failover.slow_after",

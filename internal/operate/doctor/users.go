@@ -47,8 +47,9 @@ func HiddenUsers(replicated []admin.User, all []admin.Checkup) (found []admin.Fi
 				found = append(found, admin.Finding{
 					Node: c.Node, Subject: "users",
 					Message: "client.acl_file hides the replicated user " + u.Name,
-					Fix: "unless that line is meant to restrict the user, remove it, " +
-						"then: systemctl reload repld",
+					Fix: "if the file has the right password, as in a copy of another cluster: " +
+						"replctl user remove " + u.Name + "; if the user was rotated or adopted " +
+						"in this cluster, remove its line, then: " + reloadCommand,
 				})
 			}
 		}

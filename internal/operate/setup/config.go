@@ -101,6 +101,9 @@ client:
   password_file: password
   acl_file: users.acl
   replicated_users: true # see replctl user
+{{- if not .From}}
+  remove_copied_users: true # a copy of another cluster's data does not accept its logins
+{{- end}}
 {{- if .Archive}}
 archive: {url: {{printf "%q" .Archive}}{{with .BackupEvery}}, backup_every: {{.}}{{end}}{{with .Retain}}, retain: {{.}}{{end}}
 {{- with .ArchiveKey}}, key_file: {{printf "%q" .}}{{end}}}

@@ -135,3 +135,9 @@ func TestCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestNewClusterRemovesCopiedUsers(t *testing.T) {
+	if s := newSaved(t, 0); !s.load("a").Client.RemoveCopied {
+		t.Error(s.read("a/repld.yml"))
+	}
+}

@@ -119,7 +119,7 @@ type Result struct {
 // prevents any contact with the old one (R11). Run may be killed at any point and repeated, and
 // then reuses the files that it has downloaded.
 func Run(ctx context.Context, o Options) (Result, error) {
-	r := &restorer{Options: o, began: time.Now()}
+	r := &restorer{Options: o, began: time.Now(), isNewCluster: !o.InPlace}
 	r.Group = cmp.Or(r.Group, "default")
 	if r.Logger == nil {
 		r.Logger = slog.New(slog.DiscardHandler)
@@ -173,6 +173,7 @@ type restorer struct {
 	state         *recovery.State
 	backupEpoch   wal.Epoch // the highest of any backup
 	withoutBackup bool      // the staged state has not been downloaded
+	isNewCluster  bool      // the copy has another name than the original
 }
 
 // canResumeAfter reports whether a repeated run may succeed with the files that this one leaves.
@@ -346,6 +347,9 @@ func (r *restorer) initLog(id datadir.Identity) error {
 	if err == nil && rest != nil {
 		_, err = log.AppendFrames(rest)
 		err = errors.Join(err, r.state.Apply(rest))
+	}
+	if err == nil && r.isNewCluster {
+		err = r.markCopiedUsers(log)
 	}
 	if err = errors.Join(err, log.Close()); err != nil {
 		return err
