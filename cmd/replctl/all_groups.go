@@ -92,15 +92,17 @@ func (a *app) withoutGroup(
 	ctx context.Context, cmd *cobra.Command, needed *groupNeededError,
 ) error {
 	flags := cmd.Flags()
+	inUse := flagsInUse(flags)
 	c, readOnly := coverages()[strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")]
 	switch {
 	case flags.Lookup("all") != nil:
 		return fmt.Errorf("%w; or use --all", needed)
-	case !readOnly || a.group != "" || slices.ContainsFunc(c.unless, flags.Changed) || c.only != "" && !flags.Changed(c.only):
+	case !readOnly || a.group != "" || slices.ContainsFunc(c.unless, inUse),
+		c.only != "" && !inUse(c.only):
 		return needed
 	}
 	all := &allGroups{app: a, ctx: ctx, groups: needed.groups}
-	all.endless = cmd.Name() == "watch" || flags.Changed("follow")
+	all.endless = cmd.Name() == "watch" || inUse("follow")
 	if c.local && len(needed.elsewhere) > 0 {
 		all.groups = slices.DeleteFunc(all.groups, func(g string) bool { return slices.Contains(needed.elsewhere, g) })
 		fmt.Fprintf(a.err, "replctl: this node has no data of %s; see replctl slots status for their nodes\n", strings.Join(needed.elsewhere, ", "))

@@ -60,7 +60,7 @@ func discardsData(path string, given func(flag string) bool) bool {
 func (a *app) checkRepeatedFlags(cmd *cobra.Command) error {
 	path := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
 	selecting, listed := selectingFlags()[path]
-	destructive := listed && discardsData(path, cmd.Flags().Changed)
+	destructive := listed && discardsData(path, flagsInUse(cmd.Flags()))
 	for _, name := range cmdflags.Overridden(cmd.Flags(), a.args) {
 		if destructive && slices.Contains(slices.Concat(selectsNode, selecting), name) {
 			return usageError("--%s is given with different values, but selects the data that the "+

@@ -8,12 +8,10 @@ import (
 	"net"
 	"os"
 	"runtime"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"repld/internal/archive"
 	"repld/internal/operate/admin"
@@ -124,7 +122,7 @@ for --socket.
 				a.findInstalledSocket()
 			}
 			archive.AdoptCredentials(a.config)
-			return errors.Join(rejectEmptyFlags(cmd.Flags()), a.checkGlobalFlags(), a.checkRepeatedFlags(cmd))
+			return errors.Join(checkExplicitFlags(cmd), a.checkGlobalFlags(), a.checkRepeatedFlags(cmd))
 		},
 	}
 	root.SetIn(a.in)
@@ -135,7 +133,7 @@ for --socket.
 	f.StringVar(&a.socket, "socket", os.Getenv("REPLD_ADMIN_SOCKET"), "admin socket `path` of a node")
 	f.StringVar(&a.group, "group", "", "`name` of the group, if the node has several (default: the one named default; without it, a read-only command covers all)")
 	f.StringVarP(&a.format, "output", "o", formatTable, "table, json or yaml")
-	f.DurationVar(&a.timeout, "timeout", 0, "stop waiting after this time; an operation that the node has started continues (default: no limit)")
+	f.DurationVar(&a.timeout, "timeout", 0, "stop waiting after this time; an operation that the node has started continues (default, or 0: no limit)")
 	task := func(title string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 		for _, cmd := range commands {
@@ -166,23 +164,6 @@ for --socket.
 
 // defaultConfig is the configuration path used by the packages and the systemd unit.
 const defaultConfig = config.InstalledFile
-
-// rejectEmptyFlags rejects flags with an empty value, which usually comes from an unset shell
-// variable. For example, promote --before "$EFFECT" must not become an ordinary promotion.
-func rejectEmptyFlags(flags *pflag.FlagSet) (err error) {
-	flags.Visit(func(f *pflag.Flag) {
-		if f.Value.Type() == "string" && f.Value.String() == "" && f.Name != "reason" && f.Name != "note" {
-			err = usageError("--%s is empty", f.Name)
-		}
-		list, isList := f.Value.(pflag.SliceValue)
-		if isList && isPatternFlag(f) && slices.Contains(list.GetSlice(), "") {
-			err = usageError("--%s is empty", f.Name)
-		}
-	})
-	return err
-}
-
-func isPatternFlag(f *pflag.Flag) bool { return f.Name == "except" || f.Name == "keys" }
 
 func (a *app) checkGlobalFlags() error {
 	switch a.format {

@@ -87,7 +87,8 @@ func (a *app) salvageDoCmd(apply bool) *cobra.Command {
 	f.StringArrayVar(&except, "except", nil, "ignore matching `effects`, such as 'DEL user:*'; can be repeated")
 	f.StringVar((*string)(&req.Resolve), "resolve", "",
 		"`how` to resolve the conflicts among --keys: add, merge or replace")
-	f.IntVar(&req.Limit, "limit", 100, "maximum number of keys, and of transactions, to list")
+	f.IntVar(&req.Limit, "limit", 100,
+		"maximum number of keys, and of transactions, to list, up to 1000")
 	return cmd
 }
 
@@ -97,6 +98,9 @@ func (a *app) salvageRanges(ctx context.Context, req admin.SalvageRequest, range
 	var results []admin.SalvageResult
 	var failure error
 	group := a.group
+	if req.Limit == 0 {
+		req.Limit = -1 // lists nothing, whereas 0 asks for the default
+	}
 	for _, arg := range ranges {
 		a.group = group
 		if req.Name, failure = a.selectRange(arg); failure != nil {

@@ -16,12 +16,10 @@ type targetFlags struct {
 	lsn                 uint64
 	time, before, since string
 	after               groupLSNs
-	set                 *pflag.FlagSet
 }
 
 // register adds all flags but --after, whose form differs. verb begins their descriptions.
 func (t *targetFlags) register(f *pflag.FlagSet, verb string) {
-	t.set = f
 	f.Uint64Var(&t.lsn, "to-lsn", 0, verb+" this `LSN`, which is kept")
 	f.StringVar(&t.time, "to-time", "", verb+" this `time`: RFC 3339, or a duration before now like 10m")
 	f.StringVar(&t.before, "before", "", verb+" just before the first record with a matching `effect`: "+
@@ -59,7 +57,7 @@ func (t *targetFlags) parse(now time.Time) (out admin.RestoreTarget, given bool,
 // fillRequest copies the target to req.
 func (t *targetFlags) fillRequest(req *admin.PromoteRequest, now time.Time) error {
 	to, given, err := t.parse(now)
-	if err == nil && !given && (t.set.Changed("to-lsn") || t.time != "") {
+	if err == nil && !given && t.time != "" {
 		return usageError("the recovery target is 0, but the first record is 1")
 	}
 	req.ToLSN, req.Before, req.After, req.Ago = to.ToLSN, to.Before, to.After, to.Ago

@@ -35,6 +35,7 @@ down while the node is busy. Name a standby to keep it off the active's disk. Ct
 			if len(args) > 0 {
 				req.Node = args[0]
 			}
+			listsNothing := req.Top == 0 // which a node takes for the default
 			if err := req.Normalize(); err != nil {
 				return usageError("--%v", err)
 			}
@@ -42,6 +43,9 @@ down while the node is busy. Name a standby to keep it off the active's disk. Ct
 				out, err := admin.Usage.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
+				}
+				if listsNothing {
+					out = withoutLists(out)
 				}
 				return a.emit(out, func(w io.Writer) { writeUsage(w, out) })
 			})
@@ -53,6 +57,14 @@ down while the node is busy. Name a standby to keep it off the active's disk. Ct
 	f.IntVar(&req.Depth, "depth", 1, "`number` of parts in a prefix")
 	f.IntVar(&req.Top, "top", admin.DefaultUsageTop, "`number` of prefixes and keys to list")
 	return cmd
+}
+
+// withoutLists returns the result for --top 0.
+func withoutLists(u admin.UsageResult) admin.UsageResult {
+	u.Prefixes = u.Prefixes[:0]
+	u.LargestKeys = u.LargestKeys[:0]
+	u.OtherPrefixes = u.Total
+	return u
 }
 
 func writeUsage(w io.Writer, u admin.UsageResult) {

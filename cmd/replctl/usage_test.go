@@ -36,3 +36,11 @@ queue...       1  list  1.0 KiB  25.0 %
 		t.Errorf("got\n%s\nwant\n%s", got.String(), want)
 	}
 }
+
+func TestUsageWithoutListsKeepsTheSums(t *testing.T) {
+	rows := []admin.UsageRow{{Name: "queue", UsageSum: admin.UsageSum{Keys: 1}}}
+	u := withoutLists(admin.UsageResult{Total: rows[0].UsageSum, Prefixes: rows, LargestKeys: rows})
+	if len(u.Prefixes)+len(u.LargestKeys) > 0 || u.OtherPrefixes != u.Total {
+		t.Errorf("%+v", u)
+	}
+}

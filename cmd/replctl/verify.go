@@ -74,7 +74,7 @@ The exit code is 0, 6 (difference or damage) or 1 (could not be verified).`,
 		},
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 0, "how long to wait for each node's digest (default: its apply_delay, and as long as it reads)")
-	cmd.Flags().StringVar(&rate, "rate", "", "read rate limit for each node in bytes per second, like 50MiB (default: adapt to client load)")
+	cmd.Flags().StringVar(&rate, "rate", "", "read rate limit for each node in bytes per second, like 50MiB (default, or 0: adapt to client load)")
 	cmd.Flags().IntVar(&req.Keys, "keys", 0, "number of differing `rows` to list, at most 10000 (a key has one row, plus one if it has a TTL)")
 	cmd.Flags().StringVar(&req.RepairFrom, "repair-from", "", "reseed the standbys that differ from this `node`, which must match the active")
 	cmd.Flags().BoolVar(&req.AgainstMajority, "against-majority", false, "with --repair-from: trust that node even if most others agree")

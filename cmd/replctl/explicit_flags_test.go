@@ -1,0 +1,60 @@
+package main
+
+import (
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// ownZero lists the flags whose command uses zero or an empty list as it is, gives it a documented
+// meaning, or refuses it.
+const ownZero = `after also client-port db discard drain duration except exclude forward-port from
+give-up host keep keep-for-salvage keys limit max-check-age max-pause members moved older-than port
+removed resume sentinel-port shards sync timeout top undrain user watch width`
+
+func eachFlag(cmd *cobra.Command, fn func(*cobra.Command, *pflag.Flag)) {
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { fn(cmd, f) })
+	for _, sub := range cmd.Commands() {
+		eachFlag(sub, fn)
+	}
+}
+
+func TestNoFlagTakesZeroForItsDefault(t *testing.T) {
+	root := newRoot(newApp(ioStreams{out: io.Discard, err: io.Discard}))
+	eachFlag(root, func(cmd *cobra.Command, f *pflag.Flag) {
+		name := cmd.CommandPath() + " --" + f.Name
+		if kind := f.Value.Type(); kind == "bool" || kind == "string" {
+			return
+		}
+		if zeroRefusal(cmd, f) == "" {
+			if !slices.Contains(strings.Fields(ownZero), f.Name) {
+				t.Errorf("%s: decide what zero means, and add it to zeroRefusals or ownZero", name)
+			}
+			return
+		}
+		check := func(value string) error {
+			if err := f.Value.Set(value); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			return checkExplicitFlag(cmd, f)
+		}
+		zero := "0"
+		if _, isList := f.Value.(pflag.SliceValue); isList {
+			zero = ""
+		}
+		refusal := check(zero)
+		if refusal == nil {
+			t.Fatalf("%s accepts %q", name, zero)
+		}
+		example := regexp.MustCompile(`.+--` + f.Name + `[ =](\S+)`)
+		remedy := example.FindStringSubmatch(refusal.Error())
+		if remedy == nil || check(remedy[1]) != nil {
+			t.Errorf("%s names no value that works: %v", name, refusal)
+		}
+	})
+}
