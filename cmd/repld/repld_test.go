@@ -202,3 +202,13 @@ func TestChecksDefaultToTheInstalledFile(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyConfigFlagIsNotTheInstalledFile(t *testing.T) {
+	var out bytes.Buffer
+	installed := file(t, "{cluster: c, node: a, data: d}")
+	root := newRoot(&app{out: &out, err: &out, installed: installed})
+	root.SetArgs([]string{"check-config", "--config="})
+	if root.Execute() == nil {
+		t.Error(&out)
+	}
+}

@@ -171,7 +171,7 @@ func (a *app) checkConfig(cmd *cobra.Command, strict bool) error {
 // defaultToInstalled selects the installed file, as replctl does, unless there is another file or
 // the flags and the environment describe a node.
 func (a *app) defaultToInstalled(cmd *cobra.Command) {
-	if a.file != "" {
+	if a.file != "" || cmd.Flags().Changed("config") {
 		return
 	}
 	if c, _ := a.loadConfig(cmd); c == nil || (c.Cluster != "" && c.Node != "" && c.Data != "") {

@@ -142,7 +142,7 @@ type Token struct {
 	Store    string        `key:"store" default:"file" oneof:"file raft etcd" doc:"where the token (leader lock) is stored: file, raft (embedded; needs at least three nodes, including witnesses) or etcd; if unset, it is raft with three voters and either automatic failover or a witness"`
 	Path     string        `key:"path" kind:"path" doc:"for file: an existing directory for the token files (default: in DATA)"`
 	Shared   bool          `key:"shared" default:"false" doc:"for file: path is on storage that all nodes share"`
-	Election time.Duration `key:"election" default:"600ms" doc:"for raft: election timeout of the token store; the default grows with heartbeat.suspect and failover.lease"`
+	Election time.Duration `key:"election" default:"600ms" doc:"for raft: election timeout of the token store; 600ms grows with heartbeat.suspect and failover.lease, and any other value is fixed"`
 	Etcd     Etcd          `key:"etcd"`
 }
 

@@ -122,7 +122,9 @@ func Load(o LoadOptions) (*Config, error) {
 
 // completeAndCheck completes and checks what was read.
 func (c *Config) completeAndCheck(o LoadOptions, p *problems) {
+	empty := c.explicitlyEmpty()
 	c.deriveDefaults()
+	c.warnOfReplaced(empty)
 	c.check(p)
 	if !o.WithoutSecrets {
 		c.readSecrets(p, o.Password)

@@ -97,7 +97,7 @@ func (f Field) setDuration(text string) error {
 	case d < 0:
 		return fmt.Errorf("duration %s is negative", text)
 	case d == 0 && !f.ZeroAllowed:
-		return fmt.Errorf("duration has to be more than zero")
+		return f.zeroError("duration")
 	}
 	f.Value.SetInt(int64(d))
 	return nil
@@ -109,10 +109,17 @@ func (f Field) setSize(text string) error {
 	case err != nil:
 		return err
 	case s == 0 && !f.ZeroAllowed:
-		return fmt.Errorf("size has to be more than zero")
+		return f.zeroError("size")
 	}
 	f.Value.SetInt(int64(s))
 	return nil
+}
+
+func (f Field) zeroError(kind string) error {
+	if f.hasFixedDefault() {
+		return fmt.Errorf("%s has to be more than zero, such as %s", kind, f.Default)
+	}
+	return fmt.Errorf("%s has to be more than zero; omit it for the default", kind)
 }
 
 func (f Field) setFileMode(text string) error {
