@@ -1,6 +1,6 @@
 // Package failover implements leader election, fencing and promotion for one replication group. It
 // decides which node holds the current epoch and may therefore accept writes. The rule numbers
-// refer to docs/architecture.md.
+// refer to docs/architecture.md. The program in examples/go/embed implements a [Host].
 //
 // # Guarantees
 //

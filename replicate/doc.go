@@ -5,6 +5,8 @@
 //   - [Progress] finds the position at which two logs diverge.
 //   - [CommitRule] decides which records are committed.
 //
+// The program in examples/go/embed connects two nodes.
+//
 // # Guarantees
 //
 //   - A standby appends the sender's frames byte for byte, after checking their checksum, hash

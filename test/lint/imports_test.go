@@ -21,10 +21,10 @@ const root = "../.."
 // cycles is the only rule.
 var levels = [][]string{
 	{"internal/base", "internal/lua", "client"},
-	{"wal", "examples"},
+	{"wal"},
 	{"snapshot", "failover", "internal/kv", "internal/operate"},
 	{"replicate", "internal/collection", "internal/archive"},
-	{"internal/redis"},
+	{"internal/redis", "examples"},
 	{"internal/recovery"},
 	{"internal/group", "internal/migrate", "internal/reshard"},
 	{"internal/sharding"},
@@ -37,7 +37,7 @@ var levels = [][]string{
 var layers = map[string][]string{
 	"internal/base":       {},
 	"client":              {},
-	"examples":            {"client"},
+	"examples":            {"client", "wal", "failover", "replicate"},
 	"wal":                 {"internal/base"},
 	"snapshot":            {"internal/base", "wal"},
 	"failover":            {"internal/base", "wal"},
