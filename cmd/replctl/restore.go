@@ -176,6 +176,8 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 		"STOP ANY OTHER CLUSTER that writes the archive, and lose its unarchived writes")
 	p.StringSliceVar(&own.Discard, "discard", nil,
 		"with --in-place, restore to the same target again, and LOSE ALL WRITES of these `histories`")
+	p.BoolVar(&own.KeepUsers, "keep-users", false,
+		"with --in-place or --whole-cluster, accept the replicated users of the cluster in --of")
 	p.BoolVar(&digest, "digest", false,
 		"read all rows to print their digest (default: with --as, or with -o json)")
 	p.BoolVar(&whole, "whole-cluster", false,
@@ -184,6 +186,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 		cmd.MarkFlagsMutuallyExclusive("whole-cluster", other)
 	}
 	cmd.MarkFlagsMutuallyExclusive("in-place", "as")
+	cmd.MarkFlagsMutuallyExclusive("keep-users", "as")
 	cmd.MarkFlagsMutuallyExclusive("discard", "as")
 	cmd.MarkFlagsMutuallyExclusive("in-place", "node")
 	return cmd
@@ -262,9 +265,8 @@ func (a *app) restoreNode(
 	return cmp.Or(withRestoreCode(mistake.Explain(err)), checkPartialImport(out.Groups))
 }
 
-const copiedUsersAdvice = `  WARNING: with client.replicated_users, these users of %s can log in to the copy, unless it has
-    client.remove_copied_users too; replctl init sets both
-`
+const copiedUsersAdvice = "  WARNING: with client.replicated_users, these users of %s can log in " +
+	"to the copy, unless it has\n    client.remove_copied_users too; replctl init sets both\n"
 
 func checkPartialImport(restored []builder.Result) error {
 	if slices.ContainsFunc(restored, func(r builder.Result) bool { return r.PartialImport }) {

@@ -147,6 +147,9 @@ func (j *job) build(ctx context.Context, dir string) (built builder.Result, err 
 	o := j.copy
 	o.Dir = dir
 	o.BeforeInstall = func(built builder.Result) error {
+		if err := j.checkCopiedUsers(built.Users); err != nil {
+			return err
+		}
 		return j.completeRecord(ctx, filepath.Join(dir, datadir.Staging), built)
 	}
 	built, err = builder.Run(ctx, o)

@@ -17,6 +17,8 @@ type RestoreCommand struct {
 	Members  []string `json:"members,omitempty"` // as NAME or NAME:witness
 	Alone    bool     `json:"alone,omitempty"`
 	Plan     bool     `json:"plan,omitempty"`
+	// KeepUsers accepts the replicated users of another cluster.
+	KeepUsers bool `json:"keep_users,omitempty"`
 	// NoDigest leaves the digest out of the result. It would read all rows.
 	NoDigest bool `json:"no_digest,omitempty"`
 	// Former has the peer addresses of the machines on which the cluster has run before, by host.

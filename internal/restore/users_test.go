@@ -1,0 +1,30 @@
+package restore
+
+import (
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/operate/config"
+)
+
+func TestUsersOfAnotherClusterNeedConsent(t *testing.T) {
+	for name, tc := range map[string]struct {
+		of                     string
+		removes, keep, refused bool
+	}{
+		"another cluster":     {of: "shop", removes: true, refused: true},
+		"--keep-users":        {of: "shop", removes: true, keep: true},
+		"own archive":         {removes: true},
+		"older configuration": {of: "shop"},
+	} {
+		c := &config.Config{Cluster: "staging", Client: config.Client{RemoveCopied: tc.removes}}
+		o := Options{Process: c, FS: vfs.NewMem()}
+		o.Of = tc.of
+		o.KeepUsers = tc.keep
+		must(t, o.newJob(c).checkCopiedUsers(nil))
+		if err := o.newJob(c).checkCopiedUsers([]string{"app"}); (err != nil) != tc.refused {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
