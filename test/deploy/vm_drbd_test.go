@@ -51,7 +51,7 @@ func TestVMDRBD(t *testing.T) {
 // documented returns commands of the manual, with the addresses and the disk of the guests.
 func (p *drbdPair) documented(heading string) string {
 	return strings.NewReplacer("192.0.2.1", "10.77.0.", "192.0.2.50", virtualIP, "/dev/sdb", "/dev/vdb").
-		Replace(documented(p.t, "drbd.md", heading))
+		Replace(documented(p.t, "pacemaker.md", heading))
 }
 
 func (p *drbdPair) setUp(dir string) {

@@ -10,7 +10,7 @@ import (
 
 const jobsIntroduction = `# Background jobs
 
-The active runs these [jobs](../operating/monitoring.md#background-jobs) in turns with the writes of
+The active runs these [jobs](../operating/latency.md#background-jobs) in turns with the writes of
 clients, which normally get three quarters of the time. It delays each write by up to a second while
 one of these conditions holds:
 
