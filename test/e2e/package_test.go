@@ -43,7 +43,8 @@ func TestPackage(t *testing.T) {
 			t.Errorf("%s: %v, %v", path, info, err)
 		}
 	}
-	for _, path := range []string{"usr/share/man/man8/replctl.8", "usr/share/bash-completion/completions/replctl", "usr/share/doc/repld/copyright"} {
+	for _, path := range []string{"usr/share/man/man8/replctl.8", "usr/share/bash-completion/completions/replctl", "usr/share/doc/repld/copyright",
+		"usr/share/doc/repld/docs/operating/emergency.md"} {
 		if read(t, in(path)) == "" {
 			t.Errorf("%s is empty", path)
 		}
