@@ -8,5 +8,10 @@ import (
 )
 
 func TestReplctlReference(t *testing.T) {
-	generated.Check(t, "../../docs/reference/replctl.md", manpage.Markdown(newRoot(newApp(ioStreams{}))))
+	root := newRoot(newApp(ioStreams{}))
+	list, _, err := root.Find([]string{"backup", "list"}) // it has only the flags of the archive
+	if err != nil {
+		t.Fatal(err)
+	}
+	generated.Check(t, "../../docs/reference/replctl.md", manpage.Markdown(root, list.LocalFlags()))
 }
