@@ -111,7 +111,7 @@ over in a new epoch, and writes resume there. No acknowledged write is lost. If 
 catch up in time, the old active resumes.
 
 With failover.take_back, the role later returns to the preferred node. --prefer makes TO that node.
---off drains a node: it receives no failback until it restarts, or a switchover names it.
+--off suspends the failback to a node until it restarts, or a switchover names it.
 
 --at schedules the switchover for a time of day (15:04) or a timestamp (2006-01-02T15:04:05Z) within
 a week. The active keeps the schedule across restarts and shows it in status. When it is due, the

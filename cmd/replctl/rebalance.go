@@ -32,7 +32,7 @@ for the actives. Each group's new active becomes its preferred node. The steps r
 writes pause only for a group's switchover. Groups count alike, whatever their size or load.
 
 Every running data node takes part, also one that is a member of no group yet. Lagged copies and
-witnesses stay where they are. A node that switchover --off has drained receives nothing until it
+witnesses stay where they are. A node that switchover --off has named receives nothing until it
 restarts, or until --undrain names it.
 
 All groups must serve and reach their members; otherwise the exit code is 4 or 5. You can interrupt

@@ -71,7 +71,7 @@ archive, enough of them together can accept writes.
 With --whole-cluster, stop all nodes, run the same command on every machine, and start them. The
 restore then continues as above, unless the cluster has had writes since the command.
 
-Both forms take over archive.url, which stops any other cluster that writes there. To rehearse, see
+Both forms claim archive.url, which stops any other cluster that writes there. To rehearse, see
 replctl init --rehearsal.
 
 With --as, DIR becomes the only node of a new cluster, which cannot join the old one by mistake.

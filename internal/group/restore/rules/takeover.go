@@ -63,7 +63,7 @@ func (t Takeover) Check(group string, req admin.RestoreRequest) (leftBehind []st
 		fact = "another cluster is writing its archive"
 		remedy = takeOver
 	case t.Unknown && !t.Held:
-		fact = "it would take over an archive whose cluster may still run"
+		fact = "it would claim an archive whose cluster may still run"
 		remedy = takeOver
 	case silent != nil:
 		fact = "it may still serve on its former machines, and there is no answer from " +
