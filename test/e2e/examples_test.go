@@ -60,7 +60,7 @@ diff <(seq 500) <(cli LRANGE jobs:done 0 -1 | cut -d' ' -f1 | sort -n)
 echo "unfinished: $(cli EXISTS jobs:pending jobs:running:worker-{1,2})"
 kill $first; kill $second # both are still running
 `}))
-	want := []string{"OK", s.hosts[active], s.ports["client-port"], "hello"}
+	want := []string{"OK", s.hosts[active], s.ports["client-port"], "hello", "a is ready 1"}
 	for n := range 8 {
 		want = append(want, fmt.Sprint("visits: ", n+1))
 	}

@@ -14,9 +14,9 @@ import (
 )
 
 var generationRunbooks = []runbook{
-	{"rehearsal", in("rehearsal.md", "Restore the copy"), rehearse("")},
-	{"rehearsal-of-shards", in("rehearsal.md", "Restore the copy"), rehearse(" --shards 3")},
-	{"generations", in("generations.md", "List the generations", "Delete a generation"), loseTwice},
+	{"rehearsal", in(casesPage, "Rehearse a restore"), rehearse("")},
+	{"rehearsal-of-shards", in(casesPage, "Rehearse a restore"), rehearse(" --shards 3")},
+	{"generations", in(casesPage, "Undo a restore", "Delete a generation"), loseTwice},
 	{"single-node-serves", nil, restoreBesideSingleNode},
 }
 
@@ -37,7 +37,7 @@ func rehearse(flags string) func(*site) {
 			a.asApplication("SET "+key+" kept", "OK")
 		}
 		a.do("replctl backup create")
-		page := s.section("Restore the copy")
+		page := s.section("Rehearse a restore")
 		printed := a.find(a.do(page.next()), `(replctl restore .*?) +#`)
 		a.find(printed, "^"+page.next()+" --key-file")
 
@@ -118,7 +118,7 @@ func loseTwice(s *site) {
 	}
 	a.find(a.do("replctl restore --in-place --plan --to-time "+first), "with 2 writes of clients")
 	a.do("replctl backup check")
-	a.find(a.do(s.section("List the generations").next()), `(?m)^2 +\S+ +1 .* current$`)
+	a.find(a.do(s.section("Undo a restore").next()), `(?m)^2 +\S+ +1 .* current$`)
 	page := s.section("Delete a generation")
 	plan := page.next()
 	a.do(a.find(a.expect(plan, 5), "replctl backup create"))

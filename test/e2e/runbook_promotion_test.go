@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -12,7 +11,10 @@ import (
 	"repld/test/support/testenv"
 )
 
-const manualFailover = "failover: {mode: manual}"
+const (
+	manualFailover  = "failover: {mode: manual}"
+	setupsReference = "../reference/other-setups.md"
+)
 
 var promotionRunbooks = []runbook{
 	{"survivor-raft", in("emergency.md", "One node of three is left"), func(s *site) {
@@ -47,7 +49,7 @@ var promotionRunbooks = []runbook{
 		b.redis("GET served-by", "a")
 		b.mustServe()
 	}},
-	{"active-of-pair", slices.Concat(in("emergency.md", "Emergencies"), in("promote.md", "Two nodes and `--sync 0`")), func(s *site) {
+	{"active-of-pair", in("emergency.md", "Emergencies"), func(s *site) {
 		a, b := s.start("ab")
 		page := s.section("Emergencies")
 		kill(a)
@@ -58,7 +60,7 @@ var promotionRunbooks = []runbook{
 		a.startService()
 		b.awaitRedundancy()
 		kill(b)
-		a.doRest(s.section("Two nodes and `--sync 0`"))
+		a.do("replctl promote --sync 0")
 		a.mustServe()
 		b.startService()
 		a.finish()
@@ -74,9 +76,9 @@ var promotionRunbooks = []runbook{
 		a.startService()
 		b.finish()
 	}},
-	{"allow-data-loss", in("promote.md", "`--allow-data-loss`"), func(s *site) {
+	{"allow-data-loss", in("emergency.md", "One node of three is left"), func(s *site) {
 		a, b := s.start("abc", manualFailover, "archive: {interval: 1s}")
-		page := s.section("`--allow-data-loss`")
+		page := s.section("One node of three is left")
 		kill(b)
 		a.redis("SET archived 1", "OK")
 		a.awaitArchive()
@@ -91,8 +93,8 @@ var promotionRunbooks = []runbook{
 		s.startStopped()
 		b.finish()
 	}},
-	{"maintenance", in("promote.md", "Switch over", "Schedule a switchover", "Maintenance of a host",
-		"Pause automatic failover"), func(s *site) {
+	{"maintenance", append(in("promote.md", "Switch over", "Schedule a switchover"),
+		in(maintenancePage, "Maintenance of a host", "Pause automatic failover")...), func(s *site) {
 		a, b := s.start("abc")
 		schedule, pause := s.section("Schedule a switchover"), s.section("Pause automatic failover")
 		// The time of day must not come while the test runs.
@@ -113,7 +115,7 @@ var promotionRunbooks = []runbook{
 		a.do(pause.says("replctl resume"))
 		b.finish()
 	}},
-	{"maintenance-of-pair", in("promote.md", "Maintenance of two nodes"), func(s *site) {
+	{"maintenance-of-pair", in(setupsReference, "Maintenance of two nodes"), func(s *site) {
 		a, b := s.start("ab")
 		page := s.section("Maintenance of two nodes")
 		a.do(page.next())
@@ -122,8 +124,8 @@ var promotionRunbooks = []runbook{
 		a.mustServe()
 		b.startService()
 		a.awaitRedundancy()
-		a.do(page.says("replctl demote"))
-		a.do(page.says("replctl promote"))
+		a.do("replctl demote")
+		a.do("replctl promote")
 		a.finish()
 	}},
 }

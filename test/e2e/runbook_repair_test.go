@@ -11,16 +11,20 @@ import (
 	"repld/test/support/cluster"
 )
 
-const salvageReference = "../reference/salvage.md"
+const (
+	salvageReference = "../reference/salvage.md"
+	faultsReference  = "../reference/storage-faults.md"
+)
 
 var repairRunbooks = []runbook{
-	{"quarantined-records", append(in("repair.md", "Quarantined records", "Reapply the writes"),
+	{"quarantined-records", append(in("repair.md", "Quarantined records"),
 		in(salvageReference, "Replay without checking for conflicts")...), func(s *site) {
 		a, b := diverge(s, func(a *host) { a.redis("MSET cart:3 figs cart:4 nuts", "OK") })
-		records, reapply := s.section("Quarantined records"), s.section("Reapply the writes")
+		records := s.section("Quarantined records")
 		name := a.find(a.do(records.next()), quarantinedName)
 		a.find(a.do(records.next("NAME", name)), "figs")
-		b.doRest(reapply, "NAME", name)
+		b.do("replctl salvage show " + name)
+		b.do("replctl salvage apply " + name)
 		b.redis("DEL cart:3 cart:4", "2")
 		replay := s.section("Replay without checking for conflicts")
 		a.do(replay.next("NAME", name, "writes.resp", "/backup/repld/writes.resp"))
@@ -53,14 +57,14 @@ var repairRunbooks = []runbook{
 		c.until(s.section("Seed an empty node").says("replctl status"), "seed: .*archive")
 		a.finish()
 	}},
-	{"damaged-log", in("repair.md", "Startup fails with `log is damaged`"), func(s *site) {
+	{"damaged-log", in(faultsReference, "Startup fails with `log is damaged`"), func(s *site) {
 		a, b := s.start("abc", manualFailover, "wal: {codec: none}")
 		steps := s.section("Startup fails with `log is damaged`")
 		a.redis("SET victim 1", "OK")
 		a.redis("SET after 1", "OK")
 		a.do("systemctl stop repld")
 		a.damage("wal/*", "victim")
-		b.expect(steps.says("replctl status"), 4)
+		b.expect("replctl status", 4)
 		b.do("replctl promote")
 		a.find(a.expect(steps.says("replctl verify /var/lib/repld"), 6), "DAMAGED")
 		a.find(a.expect(steps.says("replctl log dump /var/lib/repld"), 1, 6), "kept")
@@ -68,7 +72,7 @@ var repairRunbooks = []runbook{
 		a.startService()
 		b.finish()
 	}},
-	{"damaged-state", in("repair.md", "Epoch file, identity, state"), func(s *site) {
+	{"damaged-state", in(faultsReference, "Epoch file, identity, state"), func(s *site) {
 		a, _ := s.start("a")
 		a.do("systemctl stop repld")
 		a.damage("state/*.sst", "")

@@ -16,15 +16,17 @@ import (
 const (
 	restorePage    = "backup-and-restore.md"
 	casesPage      = "restore.md"
+	rulesReference = "../reference/restore-rules.md"
 	stoppedSection = "With stopped nodes"
 	manualTarget   = "2026-12-31T22:09:14Z"
 )
 
 var restoreRunbooks = []runbook{
-	{"undo-flush", in(restorePage, "Find the time of the mistake", "Roll the cluster back"), undoFlush},
+	{"undo-flush", in(restorePage, "Find the time of the mistake", "Roll the cluster back",
+		"Salvage the later writes"), undoFlush},
 	{"restore-keys", in(restorePage, "Undo a mistake"), restoreKeys},
 	{"empty-machines", in(restorePage, "Restore empty machines"), restoreEmptyMachines},
-	{"without-member", in(casesPage, "Without a member"), restoreWithoutMember},
+	{"without-member", in(rulesReference, "Without a member"), restoreWithoutMember},
 	{"whole-cluster", withStoppedNodes(), restoreBesideSurvivor},
 	{"late-survivors", withStoppedNodes(), restoreBeforeSurvivorsArchive},
 	{"other-machines", withStoppedNodes("On other machines"), restoreOnOtherMachines},
@@ -72,6 +74,7 @@ func undoFlush(s *site) {
 	a.redis("EXISTS kept visits", "2")
 	a.redis("EXISTS later", "0")
 	undone := []string{"105-109-3ba4d270d101ba08", a.find(out, `salvage apply (\S+)`)}
+	page = s.section("Salvage the later writes")
 	salvage := page.next(undone...)
 	a.find(out, salvage)
 	b.find(b.expect(salvage, 3), `conflict +set +"visits"`)

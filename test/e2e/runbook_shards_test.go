@@ -27,8 +27,8 @@ var shardRunbooks = []runbook{
 		changeMachines},
 	{"restore-shard", append(in(shardPage, "A shard that is down"), in(casesPage, "Restore a shard")...),
 		restoreShard},
-	{"sealed-shard", in(casesPage, "A group that stays sealed"), unsealShard},
-	{"stopped-shard", in(casesPage, "Without a Raft token"), restoreStoppedShard},
+	{"sealed-shard", in(rulesReference, "A group that stays sealed"), unsealShard},
+	{"stopped-shard", in(rulesReference, "Without a Raft token"), restoreStoppedShard},
 	{"empty-shard", in(shardPage, "Without a backup"), emptyShard},
 }
 

@@ -57,7 +57,8 @@ var hostAddresses = map[string]string{
 // makeImage returns a root file system with the programs that the runbooks use.
 func makeImage(t *testing.T) string {
 	image := filepath.Join(t.TempDir(), "image")
-	makeMinimalRoot(t, image, "sh", "cat", "chown", "cp", "mkdir", "mv", "redis-cli")
+	makeMinimalRoot(t, image, "sh", "cat", "chown", "cp", "mkdir", "mv", "redis-cli",
+		"base64", "grep", "head")
 	for _, name := range []string{"repld", "replctl"} {
 		path := cluster.Binary(t, name)
 		run(t, "cp", path, filepath.Join(image, "usr/bin"))

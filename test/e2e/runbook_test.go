@@ -28,29 +28,27 @@ func in(page string, titles ...string) (names []string) {
 var runbookPages = []string{
 	"restore.md", "archive.md", "log-shipping.md",
 	"emergency.md", "promote.md", "backup-and-restore.md", "time-travel.md", "members.md", "repair.md",
-	"cluster-mode.md", "reshard.md", reshardReference, salvageReference, "generations.md", "rehearsal.md",
+	"cluster-mode.md", "reshard.md", reshardReference, salvageReference, rulesReference,
+	maintenancePage, "latency.md",
 }
 
 var (
-	plainRunbooks = slices.Concat(promotionRunbooks, archiveRunbooks, memberRunbooks, repairRunbooks)
+	plainRunbooks = slices.Concat(promotionRunbooks, archiveRunbooks, memberRunbooks, repairRunbooks,
+		routineRunbooks)
 	// largeRunbooks mostly run several groups, or two clusters.
 	largeRunbooks = slices.Concat(restoreRunbooks, generationRunbooks, shardRunbooks, reshardRunbooks)
 )
 
 // untypedSections gives the reason for each section that names a command, but is not typed.
 var untypedSections = map[string]string{
-	"promote.md#Lost majority with a shared folder or etcd": "edits files; survivor-folder types the promotion",
-	"backup-and-restore.md#Backup and restore":              "introduces the page",
-	"emergency.md#Data was deleted or overwritten":          "links to the procedures",
-	"archive.md#Monitor archiving":                          "describes lines of the status",
-	"archive.md#Azure Blob Storage":                         "needs the emulator; the tests of make test-azure use it",
-	"members.md#Add, replace and remove nodes":              "introduces the page",
-	"members.md#Change peers by editing files":              "edits files; TestPeersChangedNodeByNode in internal/node does that",
-	salvageReference + "#Salvage":                           "introduces the page",
-	salvageReference + "#How long salvage works":            "describes a line of the status",
-	salvageReference + "#Resolve a conflict":                "undo-flush types the command from Roll the cluster back",
-	"generations.md#Undo a restore":                         "TestUndoneWritesAreCountedAndSalvaged does that",
-	"repair.md#Repair a node":                               "lists the procedures of the other sections",
+	"backup-and-restore.md#Backup and restore":     "introduces the page",
+	"emergency.md#Data was deleted or overwritten": "links to the procedures",
+	"archive.md#Monitor archiving":                 "describes lines of the status",
+	"archive.md#Azure Blob Storage":                "needs the emulator; the tests of make test-azure use it",
+	"members.md#Add, replace and remove nodes":     "introduces the page",
+	salvageReference + "#Salvage":                  "introduces the page",
+	salvageReference + "#How long salvage works":   "describes a line of the status",
+	salvageReference + "#Resolve a conflict":       "undo-flush types the command from the guide",
 }
 
 // TestRunbooks follows each runbook on a site of its own. They mostly wait, so more of them run at
@@ -104,10 +102,12 @@ func TestRunbooksAreCovered(t *testing.T) {
 			if s.isProcedure() && !listed[s.name] {
 				t.Errorf("no runbook types %s; add one, or give the reason in untypedSections", s.name)
 			}
-			delete(listed, s.name)
 		}
 	}
 	for name := range listed {
-		t.Errorf("the manual has no section %s", name)
+		page, _, _ := strings.Cut(name, "#")
+		if !slices.ContainsFunc(sections(t, page), func(s *section) bool { return s.name == name }) {
+			t.Errorf("the manual has no section %s", name)
+		}
 	}
 }

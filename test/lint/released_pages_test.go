@@ -18,6 +18,7 @@ var releasedPages = []string{
 	"operating/eviction.md",
 	"operating/groups.md",
 	"operating/histories.md",
+	"operating/in-place-of-redis.md#Restore a backup",
 	"operating/kubernetes.md#Grow the volumes",
 	"operating/log-shipping.md",
 	"operating/members.md",

@@ -1,0 +1,91 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"slices"
+	"strings"
+	"syscall"
+)
+
+const maintenancePage = "maintenance.md"
+
+// routineRunbooks share one cluster, because no procedure disturbs the next.
+var routineRunbooks = []runbook{
+	{"routine", slices.Concat(
+		in("latency.md", "High latency", "Write latency", "Hot keys"),
+		in("users.md", "A leaked password", "Change the operator's password"),
+		in(maintenancePage, "Restart a node", "If drain keeps waiting", "Move to a larger disk"),
+	), func(s *site) {
+		a, b := s.start("abw")
+		findLatency(a)
+		replaceLeakedPassword(a, b)
+		changeOperatorPassword(a, b)
+		restartNode(b)
+		moveToLargerDisk(a)
+		b.finish()
+	}},
+}
+
+func findLatency(active *host) {
+	s := active.site
+	page := s.section("High latency")
+	active.expect(page.next(), 0, 3) // doctor also judges the test's machine
+	active.doRest(page)
+	active.find(active.do(s.section("Write latency").next()), `write_fsync:.*p50_usec=\d+,p99_usec`)
+	active.do(s.section("Hot keys").next() + " --duration 100ms")
+}
+
+func replaceLeakedPassword(a, b *host) {
+	leaked := a.do("cat shop/users/app/password")
+	a.doRest(a.site.section("A leaked password"))
+	for _, h := range []*host{a, b} {
+		h.find(h.do(clientCLI+"AUTH app "+leaked), "WRONGPASS")
+		h.redis("AUTH app "+a.do("cat new.password"), "OK")
+	}
+}
+
+func changeOperatorPassword(a, b *host) {
+	const file = "/etc/repld/password"
+	page := a.site.section("Change the operator's password")
+	leaked := a.do("cat " + file)
+	a.must("echo the machine has no devices > /dev/urandom")
+	a.do(page.next())
+	run(a.t, "cp", a.hostPath(file), b.hostPath(file))
+	reload := page.next()
+	for _, h := range []*host{a, b} {
+		h.do(reload)
+		h.find(h.do(clientCLI+"AUTH "+leaked), "WRONGPASS")
+		h.mustServe()
+	}
+}
+
+func restartNode(h *host) {
+	h.untilOK(h.site.section("If drain keeps waiting").says("replctl may-stop"))
+	line := h.site.section("Restart a node").next("restart repld", "stop repld && systemctl start repld")
+	for command := range strings.SplitSeq(line, " && ") {
+		h.do(command)
+	}
+}
+
+// moveToLargerDisk lets a directory stand for the disk, and mounts it itself.
+func moveToLargerDisk(h *host) {
+	const identity = "cat /var/lib/repld/identity"
+	before := h.do(identity)
+	disk := h.t.TempDir()
+	run(h.t, "mkdir", "-m", "700", disk+"/lost+found")
+	for page := h.site.section("Move to a larger disk"); len(page.lines) > 0; {
+		for command := range strings.SplitSeq(page.next(), " && ") {
+			switch words := strings.Fields(command); words[0] {
+			case "mount":
+				h.mount(disk, words[2], "", syscall.MS_BIND, "")
+			case "umount": // the end of the test does that
+			default:
+				h.do(command)
+			}
+		}
+	}
+	if h.do(identity) != before {
+		h.t.Error("the node has started with a new data directory")
+	}
+}
