@@ -62,7 +62,7 @@ func TestCitedPagesExist(t *testing.T) {
 			if !strings.Contains(line, ".md") {
 				continue
 			}
-			for _, page := range citedPage.FindAllString(line, -1) {
+			for _, page := range citedPage.FindAllString(strings.ReplaceAll(line, packagedManual, ""), -1) {
 				if err := checkTarget(repository, page, ""); err != nil {
 					t.Errorf("%s: %v", file, err)
 				}

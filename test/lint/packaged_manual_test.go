@@ -10,7 +10,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const packageContents = "deploy/package/nfpm.yaml"
+const (
+	packageContents = "deploy/package/nfpm.yaml"
+	packagedManual  = "/usr/share/doc/repld/"
+)
 
 // TestPackagedManualLinks checks that the packages install every file that their pages link to.
 func TestPackagedManualLinks(t *testing.T) {
@@ -36,7 +39,7 @@ func packagedDocuments(t *testing.T) fstest.MapFS {
 	}
 	files := fstest.MapFS{}
 	for _, entry := range config.Contents {
-		target, ok := strings.CutPrefix(entry.Dst, "/usr/share/doc/repld/")
+		target, ok := strings.CutPrefix(entry.Dst, packagedManual)
 		if !ok {
 			continue
 		}
