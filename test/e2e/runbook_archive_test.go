@@ -25,7 +25,7 @@ var archiveRunbooks = []runbook{
 		b.do("replctl backup create")
 		b.finish()
 	}},
-	{"restore-as", append(in(restorePage, "Under another name"), in(casesPage, "Clone a cluster")...), func(s *site) {
+	{"restore-as", append(in(restorePage, "Under another name"), in(casesPage, "Make a staging copy")...), func(s *site) {
 		a, b := s.start("ab", quickArchive)
 		page := s.section("Under another name")
 		lsn := a.find(a.do("replctl backup create"), `LSN (\d+)`)
@@ -36,23 +36,12 @@ var archiveRunbooks = []runbook{
 		a.doRest(page, manualTarget, before, "cart:1", "kept")
 		a.until("redis-cli -s /tmp/look/client.sock GET kept", "^1$")
 		a.redis("SET kept 1", "OK")
+		a.redis("ACL SETUSER billing on '>production'", "OK")
 		a.until("redis-cli -s /tmp/look/client.sock SETNX later 2", "^1$")
 		b.find(b.do("replctl restore /tmp/look --as shop-look --to-lsn "+lsn), `\b1 key,`)
 		a.awaitArchive()
 
-		kill(a, b)
-		clone := s.section("Clone a cluster")
-		a.doRest(clone)
-		clone.says("replctl init")
-		s.cluster = "shop-2"
-		s.initialize("abw", quickArchive)
-		a.configure("data: /var/lib/repld-2")
-		b.must("mv /var/lib/repld /var/lib/repld.old")
-		s.startStopped()
-		a.until("replctl promote", "a is (already the )?active")
-		a.redis("GET later", "1")
-		a.awaitArchive()
-		a.finish()
+		makeStagingCopy(a, b)
 	}},
 	{"encrypt-archive", in("archive.md", "Encrypt the archive"), func(s *site) {
 		a, b := s.start("ab", quickArchive)
@@ -135,6 +124,28 @@ var archiveRunbooks = []runbook{
 		c.doRest(s.section("5. Switch back"))
 		c.finish()
 	}},
+}
+
+// makeStagingCopy copies the cluster of a and b, whose user billing must not work in the copy.
+func makeStagingCopy(a, b *host) {
+	s := a.site
+	page := s.section("Make a staging copy")
+	kill(a, b)
+	a.do(page.next())
+	s.cluster = "staging"
+	for machine, node := range map[string]string{"p": "a", "q": "b", "r": "w"} {
+		s.host(machine).install(node)
+	}
+	p := s.host("p")
+	p.do(page.next())
+	p.do(page.next())
+	s.launch("pqr")
+	p.do(page.next() + " --timeout 1m")
+	p.doRest(page)
+	p.redis("GET later", "1")
+	p.find(p.do(clientCLI+"AUTH billing production"), "WRONGPASS")
+	p.redis("AUTH app "+a.do("cat staging/users/app/password"), "OK")
+	p.mustServe()
 }
 
 // quarantinedName matches the name of a quarantined log range.

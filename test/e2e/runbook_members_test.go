@@ -88,14 +88,4 @@ var memberRunbooks = []runbook{
 		a.redis("GET kept", "1")
 		a.finish()
 	}},
-	{"change-address", in("members.md", "Change an address"), func(s *site) {
-		a, _ := s.start("abe")
-		e := s.host("e")
-		e.do("systemctl stop repld")
-		e.addAddress("192.0.2.33")
-		e.configure(`listen: "192.0.2.33:7600"`)
-		e.startService()
-		a.doRest(s.section("Change an address"))
-		a.finish()
-	}},
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"repld/test/support/cluster"
 )
 
 const maintenancePage = "maintenance.md"
@@ -16,12 +18,16 @@ var routineRunbooks = []runbook{
 		in("latency.md", "High latency", "Write latency", "Hot keys"),
 		in("users.md", "A leaked password", "Change the operator's password"),
 		in(maintenancePage, "Restart a node", "If drain keeps waiting", "Move to a larger disk"),
+		in("members.md", "Change an address"),
 	), func(s *site) {
 		a, b := s.start("abw")
+		a.redis("DEL kept", "1")
+		b.do("replctl restore --keys kept --before 'DEL kept'")
 		findLatency(a)
 		replaceLeakedPassword(a, b)
 		changeOperatorPassword(a, b)
 		restartNode(b)
+		changeAddress(a, b)
 		moveToLargerDisk(a)
 		b.finish()
 	}},
@@ -63,6 +69,28 @@ func changeOperatorPassword(a, b *host) {
 func restartNode(h *host) {
 	h.untilOK(h.site.section("If drain keeps waiting").says("replctl may-stop"))
 	line := h.site.section("Restart a node").next("restart repld", "stop repld && systemctl start repld")
+	h.doEach(line)
+}
+
+func changeAddress(a, b *host) {
+	page := a.site.section("Change an address")
+	b.doEach(page.next())
+	cluster.Must(b.t, b.Command("ip", "address", "del", "192.0.2.12/24", "dev", "eth0").Run())
+	b.addAddress("192.0.2.33")
+	said := a.do(page.next())
+	update := page.next("192.0.2.13", hostAddresses["w"])
+	a.find(said, update)
+	run(a.t, "cp", b.hostPath(configPath), a.hostPath("shop/b"))
+	a.find(a.do(update), page.next())
+	run(a.t, "cp", a.hostPath("shop/b/repld.yml"), a.hostPath("shop/b/b.crt"), b.hostPath("etc/repld"))
+	b.do(page.next())
+	if out := b.expect(page.next(), 0, 3); strings.Contains(out, "certificate") {
+		b.t.Error("doctor objects to the certificate")
+	}
+}
+
+// doEach types the commands that a line joins with &&, so that [host.do] sees those of systemd.
+func (h *host) doEach(line string) {
 	for command := range strings.SplitSeq(line, " && ") {
 		h.do(command)
 	}
@@ -70,8 +98,8 @@ func restartNode(h *host) {
 
 // moveToLargerDisk lets a directory stand for the disk, and mounts it itself.
 func moveToLargerDisk(h *host) {
-	const identity = "cat /var/lib/repld/identity"
-	before := h.do(identity)
+	identity := h.hostPath(h.data + "/identity")
+	before := read(h.t, identity)
 	disk := h.t.TempDir()
 	run(h.t, "mkdir", "-m", "700", disk+"/lost+found")
 	for page := h.site.section("Move to a larger disk"); len(page.lines) > 0; {
@@ -85,7 +113,7 @@ func moveToLargerDisk(h *host) {
 			}
 		}
 	}
-	if h.do(identity) != before {
+	if read(h.t, identity) != before {
 		h.t.Error("the node has started with a new data directory")
 	}
 }
