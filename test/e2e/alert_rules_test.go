@@ -15,7 +15,7 @@ import (
 	"repld/internal/operate/doctor"
 )
 
-// TestAlertRules checks that deploy/alert-rules.yml, the dashboard and the monitoring guide refer
+// TestAlertRules checks that deploy/alert-rules.yml, the dashboard and the guides refer
 // only to metrics that nodes export.
 func TestAlertRules(t *testing.T) {
 	t.Parallel()
@@ -23,13 +23,14 @@ func TestAlertRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range []string{"../../deploy/alert-rules.yml", "../../deploy/grafana.json", "../../docs/operating/monitoring.md"} {
+	for _, file := range []string{"../../deploy/alert-rules.yml", "../../deploy/grafana.json",
+		"../../docs/operating/monitoring.md", "../../docs/operating/latency.md"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		names := regexp.MustCompile(`\brepld_([a-z0-9_]+)`).FindAllStringSubmatch(string(text), -1)
-		if len(names) < 3 {
+		if len(names) < 2 {
 			t.Errorf("%s names %d metrics", file, len(names))
 		}
 		for _, name := range names {

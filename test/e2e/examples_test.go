@@ -60,11 +60,14 @@ diff <(seq 500) <(cli LRANGE jobs:done 0 -1 | cut -d' ' -f1 | sort -n)
 echo "unfinished: $(cli EXISTS jobs:pending jobs:running:worker-{1,2})"
 kill $first; kill $second # both are still running
 `}))
-	want := []string{"OK", s.hosts[active], s.ports["client-port"], "hello", "a is ready 1"}
+	want := []string{"OK", s.hosts[active], s.ports["client-port"], "hello", "a is ready"}
 	for n := range 8 {
 		want = append(want, fmt.Sprint("visits: ", n+1))
 	}
 	requireInOrder(t, out, append(want, "unfinished: 0")...)
+	if !strings.Contains(strings.Join(out, ""), "\n1\n") {
+		t.Error("the node for the tests of an application has not counted the visit")
+	}
 }
 
 func TestEngineRunsInAnotherModule(t *testing.T) {
