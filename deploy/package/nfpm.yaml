@@ -63,6 +63,7 @@ contents:
   - {src: internal/base/membudget/doc.go, dst: /usr/share/doc/repld/internal/base/membudget/doc.go}
   - {src: internal/group/DESIGN.md, dst: /usr/share/doc/repld/internal/group/DESIGN.md}
   - {src: internal/group/doc.go, dst: /usr/share/doc/repld/internal/group/doc.go}
+  - {src: internal/group/purge/DESIGN.md, dst: /usr/share/doc/repld/internal/group/purge/DESIGN.md}
   - {src: internal/group/standbylease/DESIGN.md, dst: /usr/share/doc/repld/internal/group/standbylease/DESIGN.md}
   - {src: internal/group/standbylease/rule/doc.go, dst: /usr/share/doc/repld/internal/group/standbylease/rule/doc.go}
   - {src: internal/kv/DESIGN.md, dst: /usr/share/doc/repld/internal/kv/DESIGN.md}

@@ -62,7 +62,7 @@ func startInCgroups(t *testing.T, limit int64) *undoCluster {
 	settings := func(n *harness.Node) harness.Settings {
 		g, err := cgroup.New(limit)
 		if err != nil {
-			testenv.Missing(t, "cgroup", "limit the memory of a node")
+			testenv.Unsupported(t, "nested memory cgroups", "%v", err)
 		}
 		groups = append(groups, g)
 		n.Wrapper = g.Wrapper()
