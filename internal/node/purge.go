@@ -12,8 +12,10 @@ type purgeHost struct{ n *Node }
 
 func (h purgeHost) Resharding() bool { return h.n.reshard.Unfinished() }
 
+// Saves includes a running save, whose file would appear with the deleted values.
 func (h purgeHost) Saves() bool {
-	return h.n.saver != nil && h.n.saver.SavesAtStop(saves.SaveIfConfigured)
+	s := h.n.saver
+	return s != nil && (s.SavesAtStop(saves.SaveIfConfigured) || s.Status().InProgress)
 }
 
 func (h purgeHost) Save(ctx context.Context) error { return h.n.saver.Save(ctx) }

@@ -119,13 +119,19 @@ func TestPurgeNamesWhatRemains(t *testing.T) {
 		c := startThreeNodes(t, nil)
 		c.deleteSecret()
 		c.stop("c")
-		c.purge(forcedPurge, "", "files of c: it does not answer.*log of b, which node c")
+		first := c.purge(forcedPurge, "", "files of c: it does not answer.*log of b, which node c")
 		c.start("c")
 		c.waitSettled("a")
 		if c.nodes["c"].logStart().LSN != 0 {
 			t.Error("the standby has needed a snapshot")
 		}
-		c.purge(forcedPurge, "abc", "^$")
+		a := c.nodes["a"]
+		undo := a.group.Store.Ring.List()[0]
+		a.mustSet("mistake")
+		c.purge(resumed(first), "abc", "^$")
+		if a.group.Store.Ring.List()[0].ID != undo.ID || a.logStart().LSN > undo.Position.LSN {
+			t.Error("the points since the first run have ended")
+		}
 	})
 	bubble.Run(t, "lagged and held standbys", func(t *testing.T) {
 		const delay = 5 * time.Second

@@ -1,6 +1,7 @@
 package purge
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"path/filepath"
@@ -13,14 +14,14 @@ import (
 )
 
 // listCopies reports the files of this node that a purge does not erase. Those of Redis count if
-// they were written before saved.
+// they were written before saved, or if that is zero.
 func (s *step) listCopies(saved time.Time) error {
 	dir := filepath.Clean(s.o.Dir)
 	errs := []error{s.listEntries(s.o.Store.Path(""), datadir.OfGroup), s.listDataDir(dir)}
 	if filepath.Base(dir) == datadir.GroupDirPrefix+s.o.Group {
 		errs = append(errs, s.listDataDir(filepath.Dir(dir)))
 	}
-	redisDir, paths, err := s.host.RedisCopies(saved)
+	redisDir, paths, err := s.host.RedisCopies(cmp.Or(saved, time.Now().AddDate(100, 0, 0)))
 	if redisDir != "" {
 		s.addUnexamined("any other file in " + redisDir)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 	"weak"
 
@@ -19,11 +20,12 @@ import (
 // because the log recycles its segments again afterwards.
 type progress struct {
 	target wal.LSN
-	began  time.Time // zero before the cut
+	isCut  bool
 	cut    wal.LSN
 
 	state  weak.Pointer[kv.Store] // the one that was rewritten
 	erased wal.LSN                // what it had applied before that
+	saved  time.Time              // when it began to rewrite the files of Redis; zero if it has not
 }
 
 // step is one call of [admin.PurgeMember].
@@ -67,7 +69,7 @@ func (s *step) exclusively(ctx context.Context, do func(context.Context) error) 
 	defer s.member.Unlock()
 	own := coordinatorOf(s.o.Status(ctx, true))
 	switch {
-	case s.Step != admin.PurgeCut && (s.member.began.IsZero() || s.member.target != s.Target):
+	case s.Step != admin.PurgeCut && (!s.member.isCut || s.member.target != s.Target):
 		return errStartedOver
 	case own.Epoch != s.Epoch && !s.o.Shipping():
 		return fmt.Errorf("it is in epoch %d, but the purge in epoch %d", own.Epoch, s.Epoch)
@@ -96,15 +98,18 @@ func (s *step) inspect() error {
 	if err := s.checkSpace(); err != nil {
 		return err
 	}
-	unsaved := time.Now()
+	var saved time.Time
 	if s.host.Saves() {
-		unsaved = time.Time{}
+		saved = time.Unix(0, 0) // the purge will replace them
 	}
-	return s.listCopies(unsaved)
+	return s.listCopies(saved)
 }
 
 // checkSpace makes sure that the new tables fit beside those that the old checkpoints keep.
 func (s *step) checkSpace() error {
+	if s.o.Store.DiskFull() {
+		return admin.RefusedErrorf("its disk is full: add disk space")
+	}
 	need := s.o.Store.StateDiskBytes()
 	if free, known := s.o.Store.FreeBytes(); known && free < need {
 		return admin.RefusedErrorf("a second copy of the state needs %s, but %s are free beyond the "+
@@ -126,15 +131,27 @@ func awaitPosition(ctx context.Context, position func() wal.Position, lsn wal.LS
 	return err
 }
 
+// onlyTrimIsLeft reports whether an earlier run has cut and rewritten for the same target. Doing
+// that again would end the undo points since then.
+func (s *step) onlyTrimIsLeft(ctx context.Context) bool {
+	m, log := &s.member, s.o.Store.Log
+	followsCut := func(segment wal.SegmentInfo) bool { return segment.First == m.cut+1 }
+	stillCut := log.Start().LSN >= m.cut || slices.ContainsFunc(log.Segments(), followsCut)
+	return m.target == s.Target && stillCut && m.erased >= m.cut && s.checkRewritten(ctx) == nil
+}
+
 func (s *step) cut(ctx context.Context) error {
+	if s.onlyTrimIsLeft(ctx) {
+		s.out.LSN = s.member.cut
+		return nil
+	}
 	s.member.progress = progress{}
-	began := time.Now()
 	if err := awaitPosition(ctx, s.o.Store.Log.Durable, s.Target); err != nil {
 		return err
 	}
 	at, err := s.o.Store.Log.Cut()
 	if err == nil {
-		s.member.progress = progress{target: s.Target, began: began, cut: at.LSN}
+		s.member.progress = progress{target: s.Target, isCut: true, cut: at.LSN}
 		s.out.LSN = at.LSN
 	}
 	return err
@@ -145,6 +162,9 @@ func (s *step) cut(ctx context.Context) error {
 const compactionStep = 1 << 30
 
 func (s *step) rewrite(ctx context.Context) error {
+	if s.onlyTrimIsLeft(ctx) {
+		return nil
+	}
 	state := s.o.Store.State
 	if !isLagged(coordinatorOf(s.o.Status(ctx, true))) {
 		if err := awaitPosition(ctx, state.Applied, s.member.cut); err != nil {
@@ -170,6 +190,9 @@ func (s *step) rewrite(ctx context.Context) error {
 	return err
 }
 
+// fileTimeLag is how far the kernel's clock for the times of files may be behind.
+const fileTimeLag = 10 * time.Millisecond
+
 func (s *step) eraseOptions() kv.EraseOptions {
 	return kv.EraseOptions{
 		Room:     compactionStep,
@@ -183,6 +206,7 @@ func (s *step) eraseOptions() kv.EraseOptions {
 			if !s.host.Saves() {
 				return nil
 			}
+			s.member.saved = time.Now().Add(-fileTimeLag)
 			return s.host.Save(ctx)
 		},
 	}
@@ -207,5 +231,5 @@ func (s *step) trim(ctx context.Context) error {
 		return err
 	}
 	s.out.LSN = min(s.o.Store.Log.Start().LSN, s.member.erased)
-	return s.listCopies(s.member.began)
+	return s.listCopies(s.member.saved)
 }

@@ -21,15 +21,14 @@ func (r *run) plan(ctx context.Context, resume string) (err error) {
 	applied := r.o.Store.State.Applied()
 	switch {
 	case r.host.Resharding():
-		return admin.RefusedErrorf("a reshard needs the log and has its own copy: " +
-			"purge after it has ended; see replctl reshard status")
+		return admin.RefusedErrorf("this cluster is part of a reshard (see replctl reshard status): " +
+			"purge the one that serves afterwards, and delete the other with its archive")
 	case !r.o.Shipping():
 		r.epoch = applied.Epoch
 	}
 	r.out.LSN = cmp.Or(r.scope.target, applied.LSN)
 	status := r.o.Status(ctx, false)
 	r.out.Costs = r.commonCosts(ctx, status)
-	r.out.Notes = commonNotes(status)
 	if resume != "" {
 		r.out.Notes = slices.Insert(r.out.Notes, 0, "this covers only what was deleted before the first run")
 	}
@@ -52,6 +51,7 @@ func (r *run) plan(ctx context.Context, resume string) (err error) {
 	if !r.out.Plan {
 		return nil
 	}
+	r.out.Notes = append(r.out.Notes, commonNotes(status)...)
 	return r.forecast(ctx, status, jobs)
 }
 
@@ -144,8 +144,8 @@ func commonNotes(c admin.ClusterStatus) []string {
 		"names of keys can remain in replctl events, the process log and the records of restores",
 		"the text of scripts is stored: if it has values, run SCRIPT FLUSH before a purge",
 		"memory can have values until a restart, as in SLOWLOG",
-		"free disk blocks, snapshots of volumes, old versions in a bucket, exports, Redis replicas " +
-			"and other clusters are not covered",
+		"free disk blocks, snapshots of volumes, old versions in a bucket, former archives, " +
+			"exports, Redis replicas and other clusters are not covered",
 	}
 	var left []string
 	for _, m := range c.Members {

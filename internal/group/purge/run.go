@@ -232,6 +232,7 @@ func (r *run) trim(ctx context.Context) error {
 		}
 	}
 	slices.Sort(r.out.Purged)
+	r.out.Notes = append(r.out.Notes, commonNotes(status)...)
 	return nil
 }
 

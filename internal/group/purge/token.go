@@ -43,6 +43,7 @@ func (r *run) offerResume() {
 	again := r.replctl("purge", "--force")
 	for i, left := range r.out.Remains {
 		if slices.Equal(left.Command, again) && r.scope != (scope{}) {
+			r.out.Remains[i].When += ", and if no mistake since now has to be undone"
 			r.out.Remains[i].Command = append(left.Command, "--resume", r.scope.token(r.o.History()))
 		}
 	}
