@@ -150,6 +150,7 @@ func (c *Config) buildGroupConfig(e groupEntry, groups int, o LoadOptions, p *pr
 			f.Value.SetInt(min(all, max(all/int64(groups), int64(least))))
 		}
 	}
+	g.fitMemtableToGroups(groups)
 	if e.Name != DefaultGroup && c.Data != "" {
 		g.resetToDefaults(append([]string{"slots"}, uniquePerGroupKeys...))
 		g.Data = filepath.Join(c.Data, datadir.GroupDirPrefix+e.Name)

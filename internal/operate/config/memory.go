@@ -56,6 +56,14 @@ func (c *Config) growMemtables() {
 	}
 }
 
+// fitMemtableToGroups lowers the least share of a default memtable. Under heavy writes, each group
+// has up to four of them.
+func (c *Config) fitMemtableToGroups(groups int) {
+	if memory := c.Memory(); memory > 0 && c.sources["state.memtable"].kind == "default" {
+		c.State.Memtable = min(c.State.Memtable, settings.Size(max(memory/10/int64(groups)>>20, 1)<<20))
+	}
+}
+
 // autoCacheSize returns what "state.cache: auto" means for a process with the given memory, which
 // is 0 if unknown. Most is left to the page cache, which holds the same data compressed.
 func autoCacheSize(memory int64) settings.Size {

@@ -12,19 +12,20 @@ import (
 
 func TestSizesFollowTheMemory(t *testing.T) {
 	for text, want := range map[string]string{
-		"limits: {memory: 64GiB}":                                                      "160MiB 16MiB 64MiB []",
-		"limits: {memory: 64GiB}, state: {cache: auto}":                                "16352MiB 32MiB 64MiB []",
-		"limits: {memory: 512MiB}, state: {cache: auto}":                               "128MiB 16MiB 32MiB []",
-		"limits: {memory: 1GiB}, state: {cache: auto, memtable: 16MiB}":                "256MiB 16MiB 64MiB []",
-		"limits: {memory: 1GiB}, state: {cache: auto}, disk: {reserve: 16MiB}":         "256MiB 16MiB 64MiB []",
-		"limits: {memory: 256MiB}":                                                     "64MiB 8MiB 16MiB []",
-		"limits: {memory: 256MiB}, state: {cache: 100MiB, memtable: 16MiB}":            "100MiB 16MiB 16MiB []",
-		"limits: {memory: 256MiB}, state: {cache: 1GiB}":                               "raise it, or lower state.cache",
-		"limits: {memory: 1GiB}, state: {cache: auto}, groups: [{name: x}, {name: z}]": "112MiB 16MiB 32MiB []",
-		"limits: {memory: 1GiB}, groups: [{name: x, state: {cache: auto}}, {name: z}]": "240MiB 16MiB 32MiB []",
-		"groups: [{name: x, limits: {memory: 1GiB}}]":                                  "is the same for all groups",
-		"limits: {memory: 64MiB}":                                                      "is less than 128MiB",
-		"state: {memtable: auto}":                                                      "state.memtable",
+		"limits: {memory: 64GiB}":                                                        "160MiB 16MiB 64MiB []",
+		"limits: {memory: 64GiB}, state: {cache: auto}":                                  "16352MiB 32MiB 64MiB []",
+		"limits: {memory: 512MiB}, state: {cache: auto}":                                 "128MiB 16MiB 32MiB []",
+		"limits: {memory: 1GiB}, state: {cache: auto, memtable: 16MiB}":                  "256MiB 16MiB 64MiB []",
+		"limits: {memory: 1GiB}, state: {cache: auto}, disk: {reserve: 16MiB}":           "256MiB 16MiB 64MiB []",
+		"limits: {memory: 256MiB}":                                                       "64MiB 8MiB 16MiB []",
+		"limits: {memory: 256MiB}, state: {cache: 100MiB, memtable: 16MiB}":              "100MiB 16MiB 16MiB []",
+		"limits: {memory: 256MiB}, state: {cache: 1GiB}":                                 "raise it, or lower state.cache",
+		"limits: {memory: 1GiB}, state: {cache: auto}, groups: [{name: x}, {name: z}]":   "112MiB 16MiB 32MiB []",
+		"limits: {memory: 1GiB}, groups: [{name: x, state: {cache: auto}}, {name: z}]":   "240MiB 16MiB 32MiB []",
+		"groups: [{name: x, limits: {memory: 1GiB}}]":                                    "is the same for all groups",
+		"limits: {memory: 128MiB}, groups: [{name: v}, {name: w}, {name: x}, {name: z}]": "8MiB 3MiB 8MiB []",
+		"limits: {memory: 64MiB}":                                                        "is less than 128MiB",
+		"state: {memtable: auto}":                                                        "state.memtable",
 	} {
 		c, err := config.Load(config.LoadOptions{File: write(t, "{cluster: shop, node: a, data: /var/lib/repld, "+text+"}")})
 		g := c.GroupConfigs()[0]
