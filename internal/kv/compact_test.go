@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -97,4 +98,31 @@ func TestFlushSurvivesBrieflyFullDisk(t *testing.T) {
 			time.Sleep(4 * time.Second)
 		}
 	})
+}
+
+// nearlyFullFS reports the given free space, and lets all writes succeed.
+type nearlyFullFS struct {
+	vfs.FS
+	free *atomic.Uint64
+}
+
+func (f nearlyFullFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: f.free.Load(), TotalBytes: 1 << 30}, nil
+}
+
+// Faults: D5 (a compaction would take the space that the MANIFEST needs)
+func TestCompactionLeavesSpareSpace(t *testing.T) {
+	var free atomic.Uint64
+	disk := nearlyFullFS{vfs.NewMem(), &free}
+	fs := fatalSyncFS{FS: disk, disk: disk, h: newHealth(Options{})}
+	for bytes, want := range map[uint64]error{spareBytes: syscall.ENOSPC, 2 * spareBytes: nil} {
+		free.Store(bytes)
+		f, err := fs.Create("output", "pebble-compaction")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := f.Write(make([]byte, spaceCheckBytes)); !errors.Is(err, want) {
+			t.Errorf("with %d bytes free: %v, want %v", bytes, err, want)
+		}
+	}
 }

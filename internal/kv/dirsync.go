@@ -52,7 +52,10 @@ func (f fatalSyncFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 		file = f.buffers.Writer(file)
 	}
 	if category == "pebble-compaction" {
-		file = &compactionFile{File: file, h: f.h, pause: f.pause, resumed: time.Now()}
+		file = &compactionFile{
+			File: file, h: f.h, pause: f.pause, resumed: time.Now(),
+			usage: func() (vfs.DiskUsage, error) { return f.disk.GetDiskUsage(f.PathDir(name)) },
+		}
 	}
 	return file, nil
 }
@@ -98,7 +101,17 @@ type compactionFile struct {
 	h       *health
 	pause   func(worked time.Duration) (time.Duration, bool)
 	resumed time.Time
+
+	usage     func() (vfs.DiskUsage, error)
+	unchecked int // bytes written since usage was last called
 }
+
+const (
+	// A compaction leaves this much of the disk to the MANIFEST and the log. It can be repeated,
+	// while a failed write to either of them stops the group.
+	spareBytes      = 4 << 20
+	spaceCheckBytes = 256 << 10
+)
 
 var errClosing = errors.New("the state is closing")
 
@@ -106,6 +119,12 @@ var errClosing = errors.New("the state is closing")
 func (f *compactionFile) Write(b []byte) (int, error) {
 	if f.h.closing.Load() {
 		return 0, errClosing
+	}
+	if f.unchecked += len(b); f.unchecked >= spaceCheckBytes {
+		f.unchecked = 0
+		if u, err := f.usage(); err == nil && u.AvailBytes < uint64(spareBytes+len(b)) {
+			return 0, syscall.ENOSPC
+		}
 	}
 	if f.pause != nil {
 		if pause, ok := f.pause(time.Since(f.resumed)); ok {

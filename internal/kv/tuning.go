@@ -37,8 +37,10 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		LBaseMaxBytes:       compactions.Sublevels * o.MemTableBytes,
 		MaxManifestFileSize: manifestBytes,
 		MaxOpenFiles:        o.OpenFiles,
-		// Large tables in the lower levels let all tables stay open.
-		TargetFileSizes: [...]int64{2 << 20, 8 << 20, 32 << 20, 128 << 20, 256 << 20, 256 << 20, 256 << 20},
+	}
+	p.TargetFileSizes[0] = 2 << 20
+	for i, size := 1, p.LBaseMaxBytes; i < len(p.TargetFileSizes); i, size = i+1, 10*size {
+		p.TargetFileSizes[i] = tableBytes(size) // Pebble counts these from the level below L0
 	}
 	p.CompactionConcurrencyRange = func() (int, int) { return 1, min(max(2, runtime.NumCPU()/2), 8) }
 	for i := range p.Levels {
@@ -53,4 +55,20 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 	p.Local.ReadaheadConfig = objstorageprovider.NewReadaheadConfig()
 	p.Local.ReadaheadConfig.Set(objstorageprovider.FadviseSequential, objstorageprovider.SysReadahead)
 	return p
+}
+
+// tableBytes returns the size of the tables in a level of a given capacity. Large tables can all
+// stay open, but only small ones can be compacted on a full disk.
+func tableBytes(level int64) int64 {
+	switch {
+	case level < 400<<20:
+		return 4 << 20
+	case level < 4<<30:
+		return 8 << 20
+	case level < 40<<30:
+		return 32 << 20
+	case level < 400<<30:
+		return 128 << 20
+	}
+	return 256 << 20
 }

@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	// The level below L0 is divided into about maxPieces pieces of at least minPieceBytes.
-	minPieceBytes = 32 << 20
+	// L0 and the level below it are divided into about maxPieces pieces of at least minPieceBytes.
+	// Two pieces fit into the default disk reserve.
+	minPieceBytes = 16 << 20
 	maxPieces     = 24
 )
 
@@ -35,11 +36,17 @@ func (b *Boundaries) After(key []byte) []byte {
 	return nil
 }
 
-// Update divides the pieces that have grown and joins those that have shrunk, and keeps all other
-// boundaries. tables must be ordered by level, and below L0 by key.
+// Update divides the pieces that have grown, and keeps all other boundaries. It joins small pieces
+// only if there are too many: one that compactions have just emptied will fill again.
 func (b *Boundaries) Update(tables []Table) {
+	if sum(tables, Everything).Bytes < minPieceBytes {
+		b.keys.Store(nil)
+		return
+	}
 	base := baseLevel(tables)
-	tables = slices.DeleteFunc(slices.Clone(tables), func(t Table) bool { return t.Level != base || base == 0 })
+	tables = slices.DeleteFunc(slices.Clone(tables), func(t Table) bool { return t.Level > base })
+	slices.SortFunc(tables, func(a, b Table) int { return bytes.Compare(a.From, b.From) })
+	surplus := len(b.load()) - maxPieces
 	target := max(minPieceBytes, sum(tables, Everything).Bytes/maxPieces)
 	var keys [][]byte
 	var size int64 // since the last boundary
@@ -47,13 +54,16 @@ func (b *Boundaries) Update(tables []Table) {
 		n := sort.Search(len(tables), func(i int) bool { return bytes.Compare(tables[i].From, end) >= 0 })
 		left := sum(tables[:n], Everything).Bytes
 		divide := size+left > 3*target/2
-		for _, t := range tables[:n] {
-			if divide && size >= 3*target/4 && left >= target/2 {
+		for i, t := range tables[:n] {
+			isNew := i == 0 || !bytes.Equal(t.From, tables[i-1].From)
+			if divide && isNew && size >= 3*target/4 && left >= target/2 {
 				keys, size = append(keys, bytes.Clone(t.From)), 0
 			}
 			size, left = size+t.Bytes, left-t.Bytes
 		}
-		if tables = tables[n:]; size >= target/4 && len(tables) > 0 {
+		if tables = tables[n:]; size < target/4 && surplus > 0 {
+			surplus--
+		} else if !bytes.Equal(end, Everything.To) {
 			keys, size = append(keys, end), 0
 		}
 	}
