@@ -78,7 +78,7 @@ With --as, DIR becomes the only node of a new cluster, which cannot join the old
 Start it with that name in its configuration. Additional groups go to DIR/group-NAME. With --group,
 DIR is the directory of that group. A group that is left out does not start empty. The copy
 has the replicated users of the original. A configuration from replctl init removes them at the
-start; to keep them, delete client.remove_copied_users from it.
+start; to keep them, delete client.remove_copied_users on every data node first.
 
 You can interrupt and repeat the command. It reuses the download of the group that it was building.
 A node does not start in a partly restored directory.
@@ -265,8 +265,11 @@ func (a *app) restoreNode(
 	return cmp.Or(withRestoreCode(mistake.Explain(err)), checkPartialImport(out.Groups))
 }
 
-const copiedUsersAdvice = "  WARNING: with client.replicated_users, these users of %s can log in " +
-	"to the copy, unless it has\n    client.remove_copied_users too; replctl init sets both\n"
+const copiedUsersAdvice = "" +
+	`  WARNING: a configuration from replctl init DELETES these users at the first start.
+    To keep them, first delete the line remove_copied_users from the file of every data node.
+    Without that line, the passwords of %s work in the copy.
+`
 
 func checkPartialImport(restored []builder.Result) error {
 	if slices.ContainsFunc(restored, func(r builder.Result) bool { return r.PartialImport }) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
 	"repld/internal/restore/builder"
 	"repld/test/support/bubble"
@@ -16,9 +17,15 @@ import (
 )
 
 // copyWithUser restores, under another name, a cluster whose user billing has the password real.
-func copyWithUser(t *testing.T) Options {
+func copyWithUser(t *testing.T) Options { return restoreWithUser(t, "") }
+
+// restoreWithUser is like copyWithUser. With a mark in the original, it restores as --keep-users.
+func restoreWithUser(t *testing.T, mark string) Options {
 	l := testlog.New(t, time.Now())
 	l.Add(time.Now(), func(x *kv.Txn) error {
+		if mark != "" {
+			requireNoError(t, x.StoreSetting(rules.CopiedUsersSetting, mark))
+		}
 		return x.StoreUser("billing", "on #"+hashOf("real")+" "+allRights)
 	})
 	o := Options{Options: groupopts.New("staging", "a", "/copy")}
@@ -27,7 +34,7 @@ func copyWithUser(t *testing.T) Options {
 	withUsers("a", &o)
 	_, err := builder.Run(t.Context(), builder.Options{
 		Archive: l.Archive(t.TempDir(), l.Frames...), Of: "shop",
-		FS: o.FS, Cluster: o.Cluster, Node: o.Name, Dir: o.Dir,
+		FS: o.FS, Cluster: o.Cluster, Node: o.Name, Dir: o.Dir, InPlace: mark != "",
 	})
 	requireNoError(t, err)
 	return o
@@ -63,7 +70,9 @@ func TestCopyRemovesUsersOfOriginal(t *testing.T) {
 		keeps := copyWithUser(t)
 		removes := keeps
 		removes.RemoveCopiedUsers = true
-		runAlone(t, keeps, [2]string{"AUTH billing real", "+OK"})
+		ignores := keeps
+		ignores.Client.ReplicatedUsers = false
+		runAlone(t, ignores)
 		runAlone(t, removes, [2]string{"AUTH billing real", "-WRONGPASS"})
 		runAlone(t, keeps, [2]string{"AUTH billing real", "-WRONGPASS"})
 	})
@@ -76,5 +85,24 @@ func TestCopyKeepsItsOwnUsers(t *testing.T) {
 		runAlone(t, o, [2]string{"ACL SETUSER billing on >own", "+OK"})
 		runAlone(t, o, [2]string{"AUTH billing real", "-WRONGPASS"},
 			[2]string{"AUTH billing own", "+OK"})
+	})
+}
+
+func TestCopyNeverRemovesUsersThatItHasAdmitted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		o := copyWithUser(t)
+		runAlone(t, o)
+		o.RemoveCopiedUsers = true
+		runAlone(t, o, [2]string{"AUTH billing real", "+OK"})
+	})
+}
+
+func TestCopyIgnoresMarkOfAnotherCluster(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		o := restoreWithUser(t, "shop")
+		o.RemoveCopiedUsers = true
+		for range 2 { // with the mark, and after it
+			runAlone(t, o, [2]string{"AUTH billing real", "+OK"})
+		}
 	})
 }

@@ -29,7 +29,9 @@ type State interface {
 type AuthorityOptions struct {
 	Node
 	State State
-	// RemoveCopied refuses and removes the users of [MarkCopied].
+	// Cluster is the name of this node's cluster.
+	Cluster string
+	// RemoveCopied refuses and removes the users that a restore has copied to Cluster.
 	RemoveCopied bool
 	// Write is writes.Sequencer.WriteRecord.
 	Write func(ctx context.Context, now time.Time, fn func(*kv.Txn) error) error
@@ -116,7 +118,7 @@ func (a *Authority) reportLostChanges(t *term) {
 }
 
 // Run confirms each term as it begins, so that the wait for inherited leases does not start only
-// with the first change, and removes copied users. It returns when ctx ends.
+// with the first change, and keeps or removes copied users. It returns when ctx ends.
 func (a *Authority) Run(ctx context.Context) error {
 	for {
 		select {
@@ -130,7 +132,7 @@ func (a *Authority) Run(ctx context.Context) error {
 		a.mu.Lock()
 		t := a.mu.term
 		a.mu.Unlock()
-		a.removeCopied(ctx, t)
+		a.dropMark(ctx, t)
 	}
 }
 

@@ -9,37 +9,37 @@ import (
 	"time"
 
 	"repld/internal/base/sleep"
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
 	"repld/internal/operate/events"
 )
 
-// copiedSetting names the cluster from which all stored users were copied. The first change of
-// users deletes it.
-const copiedSetting = "users-copied-from"
-
 // removalInterval is the pause before a group that refuses writes is asked again.
 const removalInterval = time.Second
 
-// MarkCopied records that the stored users are those of another cluster.
-func MarkCopied(t *kv.Txn, cluster string) error { return t.StoreSetting(copiedSetting, cluster) }
+// readMark returns the value of [rules.CopiedUsersSetting].
+func readMark(st *kv.Store) (cluster string, marked bool, err error) {
+	v := st.View(time.Time{})
+	defer v.Close()
+	return v.Setting(rules.CopiedUsersSetting)
+}
 
 // refusesStored reports whether the stored users are copied, and await their removal.
 func (a *Authority) refusesStored(st *kv.Store) (bool, error) {
 	if !a.o.RemoveCopied {
 		return false, nil
 	}
-	v := st.View(time.Time{})
-	defer v.Close()
-	_, copied, err := v.Setting(copiedSetting)
-	return copied, err
+	cluster, marked, err := readMark(st)
+	return marked && cluster == a.o.Cluster, err
 }
 
 // settleCopied removes any copied users, or makes them the group's own.
 func (a *Authority) settleCopied(t *kv.Txn) (removed []string, err error) {
-	if _, copied, err := t.Setting(copiedSetting); err != nil || !copied {
+	cluster, marked, err := t.Setting(rules.CopiedUsersSetting)
+	if err != nil || !marked {
 		return nil, err
 	}
-	if a.o.RemoveCopied {
+	if a.o.RemoveCopied && cluster == a.o.Cluster {
 		users, err := t.Users()
 		if err != nil {
 			return nil, err
@@ -51,27 +51,27 @@ func (a *Authority) settleCopied(t *kv.Txn) (removed []string, err error) {
 			return nil, err
 		}
 	}
-	return removed, t.DropSetting(copiedSetting)
+	return removed, t.DropSetting(rules.CopiedUsersSetting)
 }
 
-// removeCopied deletes the users that this node refuses, so that neither a backup nor a reshard
-// passes them on. It returns when they are gone, or the term or ctx has ended.
-func (a *Authority) removeCopied(ctx context.Context, t *term) {
-	for a.o.RemoveCopied && t.epoch == a.o.Epoch() {
-		if a.tryRemoveCopied(ctx) == nil || sleep.For(ctx, removalInterval) != nil {
+// dropMark runs [Authority.settleCopied] on a node that removes or admits the users, so that later
+// actives and backups follow its decision. It returns when that is done, or the term or ctx ends.
+func (a *Authority) dropMark(ctx context.Context, t *term) {
+	for (a.o.RemoveCopied || a.o.Enabled) && t.epoch == a.o.Epoch() {
+		if a.tryDropMark(ctx) == nil || sleep.For(ctx, removalInterval) != nil {
 			return
 		}
 	}
 }
 
-func (a *Authority) tryRemoveCopied(ctx context.Context) error {
+func (a *Authority) tryDropMark(ctx context.Context) error {
 	st, err := a.o.State.Acquire()
 	if err != nil {
 		return err
 	}
-	refused, err := a.refusesStored(st)
+	_, marked, err := readMark(st)
 	a.o.State.Release()
-	if err != nil || !refused {
+	if err != nil || !marked {
 		return err
 	}
 	var removed []string

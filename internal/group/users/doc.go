@@ -14,10 +14,11 @@
 //
 // # Copies
 //
-// A restore under another name marks the users as copied ([MarkCopied]). The mark is in the log, so
-// every later active sees it. One with client.remove_copied_users grants no lease on them, and
-// deletes them. The setting decides, not the restore, because a copy that replaces a lost cluster
-// needs its users.
+// A restore under another name marks the users as copied. An active with client.remove_copied_users
+// grants no lease on them, and deletes them. The setting decides, not the restore, because a copy
+// that replaces a lost cluster needs its users. The first active that deletes or admits them drops
+// the mark. The mark names the copy, so a cluster that gets it by restore --keep-users only drops
+// it.
 //
 // # Lease
 //

@@ -1,11 +1,11 @@
 package builder
 
 import (
-	"repld/internal/group/users"
+	"repld/internal/group/restore/rules"
 	"repld/wal"
 )
 
-// markCopiedUsers appends the record of [users.MarkCopied], if the state has users. The first
+// markCopiedUsers appends [rules.CopiedUsersSetting], if the state has users. The first
 // promotion applies it. Until then, the state keeps the position and the digest of the target.
 func (r *restorer) markCopiedUsers(log *wal.Log) error {
 	stored, err := r.state.Users()
@@ -14,7 +14,7 @@ func (r *restorer) markCopiedUsers(log *wal.Log) error {
 	}
 	t := r.state.NewEvaluator().Begin(r.began)
 	defer t.Abort()
-	if err := users.MarkCopied(t, r.Of); err != nil {
+	if err := t.StoreSetting(rules.CopiedUsersSetting, r.Cluster); err != nil {
 		return err
 	}
 	end := log.End()

@@ -145,6 +145,10 @@ func WriteRecord(files vfs.FS, dir string, r Record) error {
 	return durable.ReplaceFile(files, files.PathJoin(dir, RecordFile), r.Encode())
 }
 
+// CopiedUsersSetting is the name of the replicated setting that marks all stored users as copied
+// from another cluster. Its value is the name of the copy, and no other cluster acts on it.
+const CopiedUsersSetting = "users-copied-to"
+
 // SlotsSetting is the name of the replicated setting that holds a group's slot record.
 const SlotsSetting = "slots"
 
