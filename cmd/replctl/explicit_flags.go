@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -9,10 +10,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// zeroRefusals says why a flag cannot be zero or an empty list, and what works. The code behind
+// zeroProblems says why a flag cannot be zero or an empty list, and what works. The code behind
 // these flags takes zero for "not given". A key is the name of a flag, after that of its command
 // if the flag means something else elsewhere.
-func zeroRefusals() map[string]string {
+func zeroProblems() map[string]string {
 	return map[string]string{
 		"grace": "that would delete the files of a backup in progress; " +
 			"use --grace 24h, or --grace 1s if no backup runs",
@@ -35,22 +36,43 @@ func zeroRefusals() map[string]string {
 	}
 }
 
-func zeroRefusal(cmd *cobra.Command, f *pflag.Flag) string {
-	refusals := zeroRefusals()
-	return cmp.Or(refusals[cmd.Name()+" "+f.Name], refusals[f.Name])
+func zeroProblem(cmd *cobra.Command, f *pflag.Flag) string {
+	problems := zeroProblems()
+	return cmp.Or(problems[cmd.Name()+" "+f.Name], problems[f.Name])
 }
 
-// checkExplicitFlags refuses the values that a default would replace. They usually come from an
+// checkExplicitFlags reports the values that a default would replace. They usually come from an
 // unset shell variable. For example, promote --before "$EFFECT" must not become an ordinary
-// promotion.
-func checkExplicitFlags(cmd *cobra.Command) (err error) {
-	cmd.Flags().Visit(func(f *pflag.Flag) { err = cmp.Or(err, checkExplicitFlag(cmd, f)) })
+// promotion. A harmless one only gets a warning, because existing scripts may pass it.
+func (a *app) checkExplicitFlags(cmd *cobra.Command) (err error) {
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		switch problem := checkExplicitFlag(cmd, f); {
+		case problem == nil:
+		case refusesZero(cmd, f):
+			err = cmp.Or(err, problem)
+		case !a.oneOfAll:
+			fmt.Fprintf(a.err, "warning: continuing although %v\n", problem)
+		}
+	})
 	return err
+}
+
+// refusesZero reports whether it is unsafe to continue with the default of f.
+func refusesZero(cmd *cobra.Command, f *pflag.Flag) bool {
+	if f.Value.Type() == "string" || isPatternFlag(f) || f.Name == "valid" {
+		return true
+	}
+	path := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().Name()+" ")
+	given := flagsInUse(cmd.Flags())
+	if path == "restore" && (given("plan") || (given("as") && !given("force"))) {
+		return false
+	}
+	return slices.Contains(selectingFlags()[path], f.Name) && discardsData(path, given)
 }
 
 func checkExplicitFlag(cmd *cobra.Command, f *pflag.Flag) error {
 	value := f.Value.String()
-	why := zeroRefusal(cmd, f)
+	why := zeroProblem(cmd, f)
 	list, isList := f.Value.(pflag.SliceValue)
 	switch {
 	case f.Value.Type() == "string":

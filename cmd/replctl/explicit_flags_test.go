@@ -24,16 +24,16 @@ func eachFlag(cmd *cobra.Command, fn func(*cobra.Command, *pflag.Flag)) {
 	}
 }
 
-func TestNoFlagTakesZeroForItsDefault(t *testing.T) {
+func TestNoFlagSilentlyTakesZeroForItsDefault(t *testing.T) {
 	root := newRoot(newApp(ioStreams{out: io.Discard, err: io.Discard}))
 	eachFlag(root, func(cmd *cobra.Command, f *pflag.Flag) {
 		name := cmd.CommandPath() + " --" + f.Name
 		if kind := f.Value.Type(); kind == "bool" || kind == "string" {
 			return
 		}
-		if zeroRefusal(cmd, f) == "" {
+		if zeroProblem(cmd, f) == "" {
 			if !slices.Contains(strings.Fields(ownZero), f.Name) {
-				t.Errorf("%s: decide what zero means, and add it to zeroRefusals or ownZero", name)
+				t.Errorf("%s: decide what zero means, and add it to zeroProblems or ownZero", name)
 			}
 			return
 		}
@@ -47,14 +47,45 @@ func TestNoFlagTakesZeroForItsDefault(t *testing.T) {
 		if _, isList := f.Value.(pflag.SliceValue); isList {
 			zero = ""
 		}
-		refusal := check(zero)
-		if refusal == nil {
+		problem := check(zero)
+		if problem == nil {
 			t.Fatalf("%s accepts %q", name, zero)
 		}
 		example := regexp.MustCompile(`.+--` + f.Name + `[ =](\S+)`)
-		remedy := example.FindStringSubmatch(refusal.Error())
+		remedy := example.FindStringSubmatch(problem.Error())
 		if remedy == nil || check(remedy[1]) != nil {
-			t.Errorf("%s names no value that works: %v", name, refusal)
+			t.Errorf("%s names no value that works: %v", name, problem)
 		}
 	})
+}
+
+func TestZeroIsRefusedOnlyWhereUnsafe(t *testing.T) {
+	for line, refused := range map[string]bool{
+		"events --kind=":                    false,
+		"log dump --to 0":                   false,
+		"log dump --width -1":               false,
+		"backup list --generation 0":        false,
+		"verify --wait 0":                   false,
+		"wait --nodes=":                     false,
+		"certs renew --host=":               false,
+		"init --shards 0 --copies 0":        false,
+		"restore --as x --epoch 0":          false,
+		"restore --as x --epoch 0 --force":  true,
+		"restore --in-place --generation 0": true,
+		"backup delete --generation 0":      true,
+		"backup expire --grace 0":           true,
+		"certs renew --valid 0":             true,
+		"promote --to-lsn 0 --plan":         true,
+	} {
+		var warnings strings.Builder
+		a := newApp(ioStreams{out: io.Discard, err: &warnings})
+		cmd, flags, err := newRoot(a).Find(strings.Fields(line))
+		if err != nil || cmd.ParseFlags(flags) != nil {
+			t.Fatalf("%s is invalid", line)
+		}
+		err = a.checkExplicitFlags(cmd)
+		if (err != nil) != refused || (warnings.Len() == 0) != refused {
+			t.Errorf("%s: error %v, warnings %q", line, err, warnings.String())
+		}
+	}
 }

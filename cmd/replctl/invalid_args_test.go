@@ -44,7 +44,6 @@ func TestInvalidArguments(t *testing.T) {
 		{"backup expire --grace 0 --from file:///x --of shop", "--grace 1s", exitUsage},
 		{"certs init shop --valid 0 --dir " + nowhere, "--valid 8760h", exitUsage},
 		{"restore --in-place --latest --to-lsn 0", "the first record is 1", exitUsage},
-		{"log dump --width -1", "is negative", exitUsage},
 		{"import x --check=false --group a --group b", "give it once", exitUsage},
 		{"backup frobnicate", "unknown command", exitUsage},
 		{"reseed b --only", "needs --from-archive", exitUsage},

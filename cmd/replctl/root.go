@@ -122,7 +122,8 @@ for --socket.
 				a.findInstalledSocket()
 			}
 			archive.AdoptCredentials(a.config)
-			return errors.Join(checkExplicitFlags(cmd), a.checkGlobalFlags(), a.checkRepeatedFlags(cmd))
+			return errors.Join(a.checkExplicitFlags(cmd), a.checkGlobalFlags(),
+				a.checkRepeatedFlags(cmd))
 		},
 	}
 	root.SetIn(a.in)
