@@ -3,6 +3,8 @@ package certfiles
 import (
 	"crypto/x509"
 	"fmt"
+	"net"
+	"net/netip"
 	"slices"
 	"strings"
 )
@@ -18,9 +20,25 @@ func Hosts(c *x509.Certificate) (hosts []string) {
 // NamesHost reports whether c has an address or a host name besides the name of its node.
 func NamesHost(c *x509.Certificate) bool { return len(c.IPAddresses) > 0 || len(c.DNSNames) > 1 }
 
+// ExpectsHost reports whether clients probably verify [Options.Announced]. They are usually
+// configured with a name instead if the certificate has only one, or if an IP address is announced
+// and the certificate has none that they could use.
+func (l *Loader) ExpectsHost() bool {
+	chain := l.loaded.Load().Chain
+	if len(chain) == 0 {
+		return false
+	}
+	announced, err := netip.ParseAddr(l.o.Announced)
+	if err != nil {
+		return NamesHost(chain[0])
+	}
+	return slices.ContainsFunc(chain[0].IPAddresses, func(ip net.IP) bool {
+		return !ip.IsLoopback() || announced.IsLoopback()
+	})
+}
+
 // HostProblem describes a certificate that does not cover [Options.Announced], or returns "".
-// [Loader.Problems] includes it only with [NamesHost]: the clients of a certificate with a single
-// name are usually configured with that name.
+// [Loader.Problems] includes it only with [Loader.ExpectsHost].
 func (l *Loader) HostProblem() string {
 	chain := l.loaded.Load().Chain
 	host, _, _ := strings.Cut(l.o.Announced, "%") // a certificate has no IPv6 zone

@@ -96,7 +96,7 @@ func (l *Loader) Problems(now time.Time) (problems []string) {
 			"so the previous ones remain in use: "+err.Error())
 	}
 	b := l.loaded.Load()
-	if problem := l.HostProblem(); problem != "" && NamesHost(b.Chain[0]) {
+	if problem := l.HostProblem(); problem != "" && l.ExpectsHost() {
 		problems = append(problems, problem)
 	}
 	left := b.NotAfter().Sub(now)

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"repld/internal/archive"
-	"repld/internal/base/certfiles"
 	"repld/internal/base/connlimit"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
@@ -56,8 +55,7 @@ func (d *daemon) diagnose(ctx context.Context) admin.Checkup {
 	d.files.refresh(ctx) // doctor asks for the status next
 	found := collectDiagnostics(ctx, d.effectiveConfig.Load())
 	for _, l := range inUse(d.clientTLS, d.sentinelTLS) {
-		raisesAlarm := certfiles.NamesHost(l.Current().Chain[0])
-		if problem := l.HostProblem(); problem != "" && !raisesAlarm {
+		if problem := l.HostProblem(); problem != "" && !l.ExpectsHost() { // otherwise an alarm
 			found.Unchecked = append(found.Unchecked, problem)
 		}
 	}

@@ -21,6 +21,7 @@ func TestCertificateMustCoverAnnouncedAddress(t *testing.T) {
 			old + "," + virtual + "," + moved},
 		"sentinel":      {[]string{old}, old, "db2:26379", old + ",db2"},
 		"not announced": {[]string{old}, moved, "", ""},
+		"service name":  {[]string{"db.example.com", "127.0.0.1"}, moved, moved + ":26379", ""},
 		"only a name":   {nil, moved, moved + ":26379", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
