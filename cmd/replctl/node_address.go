@@ -18,7 +18,9 @@ const addressSteps = `To give a machine a new address:
   2. On another data node, run replctl node set-address.
   3. Beside the folder of init, run the replctl init --update that step 2 prints. It changes the
      node's file, its certificate and the applications' addresses.
-  4. Install the two files and start the node, with the commands that step 3 prints.`
+  4. Install the two files and start the node, with the commands that step 3 prints.
+A node without peers skips the drain and step 2. Its step 3 is:
+  replctl init CLUSTER --update NODE=HOST --moved NODE`
 
 func (a *app) nodeAddressCmd() *cobra.Command {
 	var req admin.SetAddressRequest
@@ -40,6 +42,8 @@ the new address.`,
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node, req.Addrs = args[0], args[1:]
+			// The folder supplies the former host after a repetition, or with several groups.
+			moved = commandLine{"--moved", req.Node}
 			change := func(ctx context.Context, c *admin.Client) error {
 				out, err := admin.SetAddress.Call(ctx, c, req, a.showProgress)
 				if err != nil {
@@ -47,6 +51,8 @@ the new address.`,
 				}
 				if host := formerHost(out); host != "" {
 					moved = commandLine{"--moved", out.Node + "=" + host}
+				} else if !out.Already {
+					moved = nil
 				}
 				return a.emitMembershipChange(out, out.Node+" would keep its address", out.Reasons,
 					func(w io.Writer) { printAddressResult(w, out) })
@@ -93,6 +99,10 @@ func formerHost(out admin.SetAddressResult) string {
 func parseMoved(args []string) (map[string]string, error) {
 	hosts := map[string]string{}
 	for _, arg := range args {
+		if !strings.Contains(arg, "=") {
+			hosts[arg] = ""
+			continue
+		}
 		n, err := setup.ParseNode(arg)
 		if err != nil {
 			return nil, usageError("--moved %v", err)

@@ -40,7 +40,10 @@ func TestPrintedStepsMoveNodeAndItsClients(t *testing.T) {
 
 	const host = "127.0.0.33"
 	s.hosts[moves] = host
-	out := s.replctl(stays, "node", "set-address", moves, host+":"+s.ports["port"])
+	var out string
+	for range 2 { // a repetition no longer knows the former host
+		out = s.replctl(stays, "node", "set-address", moves, host+":"+s.ports["port"])
+	}
 	_, update, _ := strings.Cut(out, "\n  replctl ")
 	out = s.replctl(stays, strings.Fields(update)...)
 	if !strings.Contains(out, ".crt root@"+host) {

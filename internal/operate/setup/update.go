@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -20,7 +21,8 @@ type Update struct {
 	Members      []Member
 	Groups       []GroupMembers
 	Removed      []string // nodes that have left, now or earlier
-	// Moved has the former host of each node that clients, too, find at its new one.
+	// Moved has the former host of each node that clients, too, find at its new one. An empty
+	// host stands for the one in the node's folder.
 	Moved map[string]string
 	// Inherits reports whether a node that joins gets a setting from the cluster.
 	Inherits func(key string, witness bool) bool
@@ -52,13 +54,14 @@ type updater struct {
 func (o Update) Apply() (UpdateResult, error) {
 	u := &updater{Update: o}
 	u.Members = slices.Clone(o.Members)
+	u.Moved = maps.Clone(o.Moved)
 	if err := inOrder(u.read, u.check, u.checkMoved); err != nil {
 		return u.UpdateResult, err
 	}
 	// The former members leave last, because they may be the only ones with the cluster's settings.
 	// The connections precede the configurations, whose peers have the former addresses.
 	steps := []func() error{u.addFolders, u.moveHosts, u.writeConnections}
-	if u.PeersWritten {
+	if u.PeersWritten && !u.movesSingleNode() {
 		steps = append(steps, u.writeConfigs, u.removeFolders)
 	}
 	err := inOrder(steps...)
@@ -80,7 +83,9 @@ func (u *updater) read() (err error) {
 		return adviseDir(err)
 	}
 	var ok bool
-	if u.model, ok = u.withPeers(false); !ok {
+	if u.movesSingleNode() {
+		u.model = u.folders[0]
+	} else if u.model, ok = u.withPeers(false); !ok {
 		return errNoDataNode(u.Dir)
 	}
 	return checkClusterOf(u.folders, u.Cluster)

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -22,7 +23,8 @@ type Install struct {
 	Paths               Paths
 }
 
-// checkMoved refuses a mistyped node or former host, which would change nothing.
+// checkMoved refuses a mistyped node or former host, which would change nothing. It takes an
+// omitted host from the folder.
 func (u *updater) checkMoved() error {
 	for name, former := range u.Moved {
 		m, f := u.member(name), u.folder(name)
@@ -31,6 +33,8 @@ func (u *updater) checkMoved() error {
 				name, u.Dir, strings.Join(u.peerNames(), ", "))
 		}
 		peerHost, _ := splitAddr(valueOf(field(f.ownEntry(), "addr")))
+		former = cmp.Or(former, peerHost, f.host())
+		u.Moved[name] = former
 		known := []string{f.host(), peerHost}
 		if !slices.Contains(known, former) && !slices.Contains(known, m.Host) {
 			return fmt.Errorf("--moved: %s was not at %s; use --moved %[1]s=%[3]s",
@@ -38,6 +42,14 @@ func (u *updater) checkMoved() error {
 		}
 	}
 	return nil
+}
+
+// movesSingleNode reports whether the update only gives a node without peers a new host.
+func (u *updater) movesSingleNode() bool {
+	if len(u.Moved) != 1 || len(u.Members) != 1 || len(u.folders) != 1 {
+		return false
+	}
+	return len(u.folders[0].Peers) == 0 && len(u.folders[0].Join) == 0
 }
 
 // moveHosts replaces the former host in the folder of each node that has moved.
@@ -73,10 +85,17 @@ func (u *updater) moveCertificate(to Install) error {
 	}
 	own := chain[0]
 	r := certs.Request{Dir: filepath.Join(u.Dir, CADir), Node: to.Name}
-	others := slices.DeleteFunc(certfiles.Hosts(own), func(h string) bool {
-		return h == u.Moved[to.Name]
-	})
-	r.Hosts = append([]string{to.Host}, others...)
+	issued := filepath.Join(r.Dir, to.Name+".crt")
+	hosts := certfiles.Hosts(own)
+	if latest, err := certs.ReadCerts(issued); err == nil { // replctl certs renew writes only this
+		hosts = append(hosts, certfiles.Hosts(latest[0])...)
+	}
+	r.Hosts = []string{to.Host}
+	for _, host := range hosts {
+		if host != u.Moved[to.Name] && !slices.Contains(r.Hosts, host) {
+			r.Hosts = append(r.Hosts, host)
+		}
+	}
 	renewed, err := certs.Renew(r)
 	if err != nil {
 		return err
@@ -85,7 +104,7 @@ func (u *updater) moveCertificate(to Install) error {
 		!bytes.Equal(renewed.AuthorityKeyId, own.AuthorityKeyId) {
 		return fmt.Errorf("it was not issued in %s", r.Dir)
 	}
-	text, err := os.ReadFile(filepath.Join(r.Dir, to.Name+".crt"))
+	text, err := os.ReadFile(issued)
 	if err != nil {
 		return err
 	}

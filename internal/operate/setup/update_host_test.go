@@ -66,3 +66,39 @@ func TestMovedNodeKeepsCertificateOfOtherCA(t *testing.T) {
 	_, err = s.moveB("192.0.2.12")
 	noError(t, err)
 }
+
+func TestMovedNodeNeedsNoFormerHost(t *testing.T) {
+	for _, others := range []string{"", " a=192.0.2.11 w=192.0.2.13:witness"} {
+		s := saved{cluster(t, strings.Fields("b=192.0.2.12"+others)...), t}
+		noError(t, s.WriteFiles())
+		u := s.request("b=192.0.2.33" + others)
+		u.Moved = map[string]string{"b": ""}
+		for range 2 {
+			r, err := u.Apply()
+			if err != nil || r.Warnings != nil || len(r.Installs) != 1 || !r.PeersWritten {
+				t.Fatalf("with %q: %+v, %v", others, r, err)
+			}
+		}
+		for _, name := range []string{"b/repld.yml", appSettings} {
+			s.expect(name, "192.0.2.33:6379")
+			if text := s.read(name); strings.Contains(text, "192.0.2.12") {
+				t.Errorf("%s has the former address:\n%s", name, text)
+			}
+		}
+	}
+}
+
+func TestMovedNodeKeepsRenewedHosts(t *testing.T) {
+	s := newSaved(t, 0)
+	_, err := certs.Renew(certs.Request{
+		Dir: filepath.Join(s.Dir, CADir), Node: "b", Hosts: []string{"192.0.2.12", "db"},
+	})
+	noError(t, err)
+	_, err = s.moveB("192.0.2.12")
+	noError(t, err)
+	chain, err := certs.ReadCerts(filepath.Join(s.Dir, "b/b.crt"))
+	noError(t, err)
+	if hosts := certfiles.Hosts(chain[0]); !slices.Equal(hosts, []string{"192.0.2.33", "b", "db"}) {
+		t.Errorf("the certificate has the hosts %q", hosts)
+	}
+}
