@@ -48,6 +48,11 @@ func collectDiagnostics(ctx context.Context, c *config.Config) admin.Checkup {
 	found := host.Check(ctx, o)
 	found.Unchecked = append(found.Unchecked, unchecked...)
 	found.Settings = c.ClusterWideSettings()
+	for _, p := range c.Peers {
+		if p.Name == c.Node {
+			found.Addrs = append([]string{p.Addr}, p.More...)
+		}
+	}
 	return found
 }
 

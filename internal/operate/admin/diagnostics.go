@@ -28,6 +28,8 @@ type Checkup struct {
 	Syncs        uint64  `json:"syncs,omitempty"`          // number of fsyncs in that mean
 	MaxOpenFiles uint64  `json:"open_files_max,omitempty"` // the process's open file limit
 
+	// Addrs are the addresses of this node in its own peers.
+	Addrs []string        `json:"addrs,omitempty"`
 	Paths []PeerLinkStats `json:"ways,omitempty"`
 }
 

@@ -233,8 +233,25 @@ func (e *diagnosis) reportBlocked(from, to string, b admin.BlockedAddress) {
 	default:
 		fix = "check the logs of both nodes: journalctl -u repld -n 30"
 	}
+	fix = cmp.Or(e.storedAddressFix(to, b.Address), fix)
 	says := map[string]string{admin.HowRefused: "nothing is listening there", admin.HowSilent: "no response; a firewall may be dropping the packets"}[b.How]
 	e.addFinding("", "way", fix, "%s cannot connect to %s at %s: %s", from, to, b.Address, cmp.Or(says, b.Error))
+}
+
+// storedAddressFix returns the fix if the cluster stores an address that the node's own file lacks,
+// or "". A node reports no peers among its settings once the stored addresses override them.
+func (e *diagnosis) storedAddressFix(node, addr string) string {
+	for _, c := range e.all {
+		if c.Node != node || c.Settings[PeerSetting+node] != "" {
+			continue
+		}
+		if addr != "" && len(c.Addrs) > 0 && !slices.Contains(c.Addrs, addr) {
+			return fmt.Sprintf("the cluster stores another address than the file of %s; if the "+
+				"file is right: replctl node set-address %[1]s %s",
+				node, strings.Join(c.Addrs, " "))
+		}
+	}
+	return ""
 }
 
 func (e *diagnosis) checkPathQuality(c admin.Checkup, w admin.PeerLinkStats) {

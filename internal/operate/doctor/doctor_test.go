@@ -76,6 +76,13 @@ func TestDiagnose(t *testing.T) {
 		"dropped one way": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
 			all[b].Paths[0].Blocked = []admin.BlockedAddress{{Address: "192.0.2.1:7600", How: admin.HowSilent}}
 		}, "", "way", "b cannot connect to a at 192.0.2.1:7600", "on a: ufw allow 7600/tcp"},
+		"stored address": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
+			for _, c := range all {
+				delete(c.Settings, "peers.a")
+			}
+			all[0].Addrs = []string{"192.0.2.41:7600"}
+			all[b].Paths[0].Blocked = []admin.BlockedAddress{{Address: "192.0.2.1:7600"}}
+		}, "", "way", "b cannot connect to a", "replctl node set-address a 192.0.2.41:7600"},
 		"no session": {func(_ *admin.ClusterStatus, all []admin.Checkup) {
 			all[0].Paths[0] = admin.PeerLinkStats{To: "b", SessionError: "refused: another cluster"}
 			all[b].Paths[0] = admin.PeerLinkStats{To: "a"}
