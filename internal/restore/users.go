@@ -15,6 +15,8 @@ func (j *job) checkCopiedUsers(names []string) error {
 	}
 	return admin.RefusedErrorf("nothing was restored, because %s would accept the logins "+
 		"of %s: %s; if it takes that cluster's place, add --keep-users; for a copy with its "+
-		"own passwords, use replctl restore DIR --as %[1]s",
+		"own passwords, stop all nodes of %[1]s, empty all their data directories, also a "+
+		"witness's, give them a new archive.url if they have one, and use "+
+		"replctl restore DIR --as %[1]s",
 		j.config.Cluster, j.source.Cluster, strings.Join(names, ", "))
 }

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -25,6 +26,8 @@ func TestUsersOfAnotherClusterNeedConsent(t *testing.T) {
 		must(t, o.newJob(c).checkCopiedUsers(nil))
 		if err := o.newJob(c).checkCopiedUsers([]string{"app"}); (err != nil) != tc.refused {
 			t.Errorf("%s: %v", name, err)
+		} else if tc.refused && !strings.Contains(err.Error(), "stop all nodes of staging") {
+			t.Errorf("%s: no steps for a refresh: %v", name, err)
 		}
 	}
 }
