@@ -140,7 +140,7 @@ prints this command.`,
 		"with --update: `GROUP=NODE,...` for each of several groups; a witness is NODE:witness")
 	f.StringSliceVar(&removed, "removed", nil, "with --update: `names` of the nodes that have left")
 	f.StringSliceVar(&moved, "moved", nil,
-		"with --update: `NAME=FORMER_HOST`, to replace it in the node's file and certificate")
+		"with --update: `NAME[=FORMER_HOST]`, to replace that host in its file and certificate")
 	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance"} {
 		cmd.MarkFlagsMutuallyExclusive("add", "update", inherited)
 	}
