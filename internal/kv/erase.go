@@ -30,6 +30,8 @@ type EraseOptions struct {
 	RenewReaders func(context.Context) error
 	// Patience limits each wait for other readers.
 	Patience time.Duration
+	// Waiting, if set, is called once if an older snapshot delays the compaction noticeably.
+	Waiting func()
 }
 
 // Erase durably removes from the state's directory every key and value that was deleted or
@@ -71,7 +73,12 @@ func (s *Store) awaitOldSnapshots(ctx context.Context, o EraseOptions) error {
 	if err := o.RenewReaders(ctx); err != nil {
 		return err
 	}
+	report := time.Now().Add(time.Second)
 	return sleep.Until(ctx, o.Patience, func() error {
+		if o.Waiting != nil && time.Now().After(report) {
+			o.Waiting()
+			o.Waiting = nil
+		}
 		if open := db.Metrics().Snapshots; open.Count > 0 && open.EarliestSeqNum <= last {
 			return ErrOldReader
 		}

@@ -17,6 +17,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
+	"repld/internal/group/verify"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
@@ -209,7 +210,7 @@ func TestPurgeAndTheArchive(t *testing.T) {
 		faulty.noBackups.Store(true)
 		c.purge(forcedPurge, "", "which the archive")
 		faulty.noBackups.Store(false)
-		if plan := c.purge(admin.PurgeRequest{}, "", "^$"); !strings.Contains(plan.Costs[0], "which has LSN") {
+		if plan := c.purge(admin.PurgeRequest{}, "", "^$"); !strings.Contains(plan.Costs[0], "which lists LSN") {
 			t.Error(plan.Costs)
 		}
 		if r := c.purge(forcedPurge, "ab", "protected backup "+old.ID); !r.Remains[1].Until.IsZero() {
@@ -226,6 +227,59 @@ func TestPurgeAndTheArchive(t *testing.T) {
 		if after, err := marked.Files(vfs.Default, dir); !r.EndsByItself() || len(before) < 2 || after != nil || err != nil {
 			t.Errorf("the marker was in %v, and is in %v: %v, %+v", before, after, err, r)
 		}
+	})
+}
+
+// R38: a lagged log-shipping standby names the deletions that it has received but not applied.
+func TestPurgeOfLaggedShippingStandby(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const delay = time.Minute
+		c, dir := newArchivingCluster(t, nil)
+		a := c.nodes["a"]
+		a.mustSet("k")
+		a.backup(t)
+		dr := newShippingCluster(t, dir, func(o *Options) { o.Mode, o.ApplyDelay = settings.ModeLagged, delay })
+		dr.start()
+		z := dr.nodes["z"]
+		a.send([]string{"SET", "secret", marked.Marker}, []string{"DEL", "secret"})
+		until(t, func() error {
+			if z.logEnd().LSN < a.applied().LSN {
+				return errors.New("not shipped")
+			}
+			return nil
+		})
+		first, err := admin.Purge.Run(t.Context(), z.api(), forcedPurge, ignore)
+		if err != nil || first.EndsByItself() {
+			t.Fatalf("before the delay: %+v, %v", first, err)
+		}
+		time.Sleep(delay + time.Second)
+		last, err := admin.Purge.Run(t.Context(), z.api(), resumed(first), ignore)
+		requireNoError(t, err)
+		if files, err := marked.Files(dr.disks["z"], "data"); !last.EndsByItself() || files != nil || err != nil {
+			t.Errorf("after the delay: %+v, the marker is in %v, %v", last, files, err)
+		}
+	})
+}
+
+// R38: while a copy is in doubt, the log and the older backups may have the only right data.
+func TestPurgeIsRefusedWhileCopiesDiffer(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := runningPair(t, nil)
+		c.deleteSecret()
+		a := c.nodes["a"]
+		for _, at := range []string{"b: checking", ""} { // during a purge, and before the next
+			_, err := admin.Purge.Run(t.Context(), a.api(), forcedPurge, func(e admin.Event) {
+				if strings.HasPrefix(e.Message, at) {
+					a.group.Alarms.Raise(verify.AlarmDiffers, "test")
+				}
+			})
+			if admin.CodeOf(err) != admin.CodeRefused || a.logStart().LSN != 0 {
+				t.Fatalf("raised at %q: %v, and the log begins at %v", at, err, a.logStart())
+			}
+		}
+		_, err := a.compareDigests(t.Context())
+		requireNoError(t, err)
+		c.purge(forcedPurge, "ab", "^$")
 	})
 }
 

@@ -1,14 +1,9 @@
 package restore
 
 import (
-	"slices"
-
 	"repld/internal/group/verify"
 	"repld/internal/operate/admin"
 )
-
-// doubtingAlarms say that some node's rows may be wrong, but not always whose.
-var doubtingAlarms = []string{verify.AlarmDiffers, verify.AlarmInconsistent}
 
 // doubtOfCheckpoints returns why no node may begin its copy with a local state, or "". Checksums do
 // not show wrong rows, so any doubt about one node counts for all.
@@ -17,13 +12,8 @@ func doubtOfCheckpoints(nodes []admin.NodeStatus) string {
 		if admin.ValueOrZero(n.Archive).CheckFailed {
 			return n.Node + " reports a backup whose rows have failed their check"
 		}
-		for _, alarm := range doubtingAlarms {
-			if slices.Contains(n.AlarmNames, alarm) {
-				return n.Node + " has the alarm " + alarm
-			}
-		}
 	}
-	return ""
+	return verify.Doubt(nodes)
 }
 
 // chooseLocalStates decides with which states the copies may begin. With --backup, all are made

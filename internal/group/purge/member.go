@@ -197,6 +197,7 @@ func (s *step) eraseOptions() kv.EraseOptions {
 	return kv.EraseOptions{
 		Room:     compactionStep,
 		Patience: readerPatience,
+		Waiting:  func() { s.say("waiting for an older reader, such as a backup or a verification", 0) },
 		Progress: func(done, total int64) {
 			if total > compactionStep {
 				s.say("compacting the state", 100*float64(done)/float64(total))

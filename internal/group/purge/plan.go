@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"repld/internal/group/verify"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 // plan chooses the members and says what the purge costs. For a dry run, it also forecasts what
@@ -18,16 +20,14 @@ func (r *run) plan(ctx context.Context, resume string) (err error) {
 	if r.scope, err = parseToken(resume, r.o.History()); err != nil {
 		return err
 	}
-	applied := r.o.Store.State.Applied()
-	switch {
-	case r.host.Resharding():
-		return admin.RefusedErrorf("this cluster is part of a reshard (see replctl reshard status): " +
-			"purge the one that serves afterwards, and delete the other with its archive")
-	case !r.o.Shipping():
-		r.epoch = applied.Epoch
-	}
-	r.out.LSN = cmp.Or(r.scope.target, applied.LSN)
 	status := r.o.Status(ctx, false)
+	if err := r.checkGroup(status); err != nil {
+		return err
+	}
+	if !r.o.Shipping() {
+		r.epoch = r.o.Store.State.Applied().Epoch
+	}
+	r.out.LSN = cmp.Or(r.scope.target, r.lastKnown())
 	r.out.Costs = r.commonCosts(ctx, status)
 	if resume != "" {
 		r.out.Notes = slices.Insert(r.out.Notes, 0, "this covers only what was deleted before the first run")
@@ -53,6 +53,27 @@ func (r *run) plan(ctx context.Context, resume string) (err error) {
 	}
 	r.out.Notes = append(r.out.Notes, commonNotes(status)...)
 	return r.forecast(ctx, status, jobs)
+}
+
+// checkGroup refuses a purge while any log or backup may still be needed.
+func (r *run) checkGroup(c admin.ClusterStatus) error {
+	if r.host.Resharding() {
+		return admin.RefusedErrorf("this cluster is part of a reshard (see replctl reshard status): " +
+			"purge the one that serves afterwards, and delete the other with its archive")
+	}
+	if doubt := verify.Doubt(c.Nodes); doubt != "" {
+		return admin.RefusedErrorf("%s, so only the log or a backup may have the right data: "+
+			"first run replctl verify, and follow its advice", doubt)
+	}
+	return nil
+}
+
+// lastKnown returns the LSN of the last record that may have deleted a value so far.
+func (r *run) lastKnown() wal.LSN {
+	if r.o.Shipping() { // it may be lagged
+		return r.o.Store.Log.Durable().LSN
+	}
+	return r.o.Store.State.Applied().LSN
 }
 
 // obstacle says why a node cannot be asked, and when that ends.
@@ -104,7 +125,8 @@ func (r *run) forecast(ctx context.Context, c admin.ClusterStatus, jobs map[stri
 }
 
 func (r *run) commonCosts(ctx context.Context, c admin.ClusterStatus) []string {
-	undo := "there is no archive, so NO POINT BEFORE THE END OF THE PURGE CAN BE RESTORED afterwards"
+	undo := "there is no archive, so NO POINT BEFORE THE END OF THE PURGE CAN BE RESTORED " +
+		"afterwards, and a later mistake can be undone only back to the oldest checkpoint"
 	rebuild := "a damaged state can no longer be rebuilt from the log, only from another node"
 	if len(archiveEnds(c)) > 0 || c.ShipSource() != "" {
 		undo = "points before the end of the purge can then be restored only from the archive" + r.archivedRange(ctx)
@@ -117,8 +139,8 @@ func (r *run) commonCosts(ctx context.Context, c admin.ClusterStatus) []string {
 	}
 	return []string{
 		undo, rebuild,
-		fmt.Sprintf("positions of the change feed up to LSN %d end, and their readers get TRIMMED",
-			coordinatorOf(c).Applied.LSN),
+		fmt.Sprintf("positions of the change feed from before the purge end (now up to LSN %d), "+
+			"and their readers get TRIMMED", coordinatorOf(c).Applied.LSN),
 		"earlier receipts can no longer be checked, and replctl history loses its details",
 	}
 }
@@ -136,7 +158,8 @@ func (r *run) archivedRange(ctx context.Context) string {
 	if err != nil || len(found.Problems) > 0 {
 		return ", WHICH FAILS ITS CHECK; see replctl backup check"
 	}
-	return fmt.Sprintf(", which has LSN %d to %d for certain", found.From.LSN, found.To.LSN)
+	return fmt.Sprintf(", which lists LSN %d to %d; replctl backup check reads that back",
+		found.From.LSN, found.To.LSN)
 }
 
 func commonNotes(c admin.ClusterStatus) []string {

@@ -44,7 +44,10 @@ func (s *Service) purge(
 		return r.out, err
 	}
 	for _, step := range []func(context.Context) error{r.findTarget, r.cut, r.rewrite, r.backUp, r.trim} {
-		err := step(ctx)
+		err := r.checkGroup(r.o.Status(ctx, false))
+		if err == nil {
+			err = step(ctx)
+		}
 		if err = cmp.Or(context.Cause(ctx), r.checkRole(), err); err != nil {
 			return r.out, fmt.Errorf("the purge is incomplete: %w; run it again", err)
 		}
@@ -105,7 +108,7 @@ func (r *run) findTarget(ctx context.Context) error {
 	r.say("finishing expiry and background deletion")
 	before := len(r.out.Remains)
 	err := r.o.Store.State.Use(ctx, r.settle)
-	r.out.LSN = r.o.Store.State.Applied().LSN
+	r.out.LSN = r.lastKnown()
 	if len(r.out.Remains) == before {
 		r.scope = scope{target: r.out.LSN}
 	}

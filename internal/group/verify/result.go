@@ -117,6 +117,19 @@ func (v *Verifier) recordResult(found admin.Verification) {
 		slog.Any("odd", found.Mismatched), slog.String("result", found.Summary))
 }
 
+// Doubt names an alarm which says that the rows of some node may be wrong, though not always of
+// which one. It returns "" if there is none.
+func Doubt(nodes []admin.NodeStatus) string {
+	for _, n := range nodes {
+		for _, alarm := range []string{AlarmDiffers, AlarmInconsistent} {
+			if slices.Contains(n.AlarmNames, alarm) {
+				return n.Node + " has the alarm " + alarm
+			}
+		}
+	}
+	return ""
+}
+
 // AlarmIfWrong raises [AlarmDiffers] if the state that node has just opened or received is marked
 // as wrong.
 func AlarmIfWrong(registry *alarms.Registry, state *store.State, node string) {
