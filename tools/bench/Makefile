@@ -13,7 +13,7 @@ build:
 
 # Each part of the benchmark takes under ten minutes and writes bin/bench-PART.json. `make
 # bench-report` builds the tables. BENCH is passed to each part.
-BENCHPIECES := tls forward writes pipelines reads memory peers open overload parts wals catchup seeding sweep-clients sweep-value sweep-keys sweep-cache sweep-standbys
+BENCHPIECES := tls latency forward writes pipelines reads memory peers open overload parts wals catchup seeding sweep-clients sweep-value sweep-keys sweep-cache sweep-standbys
 
 bench: $(addprefix bench-,$(BENCHPIECES)) bench-report ## run the throughput benchmarks against redis-server and others on the same disk (an hour); for one part: make bench-writes, …
 
@@ -34,6 +34,9 @@ NEWER := bin/others/redis-server@8.8 bin/others/valkey-server@9.1
 
 bench-tls: bench-tool $(NEWER) ## a cluster of replctl init over TLS, compared with Valkey 9 and Redis 8, which micromamba installs
 	$(BENCHRUN) -systems tls,valkey9-tls-1,valkey9-tls,redis8-tls-1,redis8-tls -rows set:64,get:64 $(TURNS) -keys 100000 $(BENCH)
+
+bench-latency: bench-tool bin/others/valkey-server@9.1 ## p50 and p99 of that cluster's writes at fixed rates, compared with Valkey and WAIT
+	$(BENCHRUN) -systems tls,valkey9-tls-1 -rate 1000,5000,10000 -clients 64 -rounds 3 -seconds 8 -keys 100000 $(BENCH)
 
 bench-forward: bench-tool ## the socket of a standby, with and without a lease, compared with that of the active
 	$(BENCHRUN) -systems leased,socket,standby,leased-socket -rows set:1,set:64,get:1,get:64 $(TURNS) -keys 100000 $(BENCH)
