@@ -287,7 +287,7 @@ drill:
   timeout: 10s                    # timeout of command
 
 stop:
-  timeout: 30s                    # maximum time to drain and flush after SIGTERM
+  timeout: 30s                    # maximum time to stop after SIGTERM
 
 # Local copies of the state. They use hard links, so only later changes take space. Drills use them,
 # and a former active rewinds to one to avoid a reseed.

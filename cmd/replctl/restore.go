@@ -252,9 +252,6 @@ func (a *app) restoreNode(
 				restoreText(w, r, latest)
 				writeMistake(w, search.Before, mistake)
 				fmt.Fprintf(w, "  it is node %s of the new cluster %s: use these names in its configuration\n", r.Node, r.Cluster)
-				if r.Users != nil {
-					fmt.Fprintf(w, copiedUsersAdvice, o.Of)
-				}
 				if r.SlotSpace != "" {
 					fmt.Fprintf(w, "  in cluster mode, also set slot_space: %q\n", r.SlotSpace)
 				}
@@ -262,13 +259,16 @@ func (a *app) restoreNode(
 			omittedText(w, out.Omitted, plan.Misplaced)
 		}), err)
 	}
+	if slices.ContainsFunc(out.Groups, func(r builder.Result) bool { return r.Users != nil }) {
+		fmt.Fprintf(a.err, copiedUsersAdvice, o.Of)
+	}
 	return cmp.Or(withRestoreCode(mistake.Explain(err)), checkPartialImport(out.Groups))
 }
 
 const copiedUsersAdvice = "" +
-	`  WARNING: a configuration from replctl init DELETES these users at the first start.
-    To keep them, first delete the line remove_copied_users from the file of every data node.
-    Without that line, the passwords of %s work in the copy.
+	`warning: a configuration from replctl init DELETES the copied users at the first start.
+  To keep them, first delete the line remove_copied_users from the file of every data node.
+  Without that line, the passwords of %s work in the copy.
 `
 
 func checkPartialImport(restored []builder.Result) error {

@@ -208,7 +208,7 @@ func TestEmptyConfigFlagIsNotTheInstalledFile(t *testing.T) {
 	installed := file(t, "{cluster: c, node: a, data: d}")
 	root := newRoot(&app{out: &out, err: &out, installed: installed})
 	root.SetArgs([]string{"check-config", "--config="})
-	if root.Execute() == nil {
+	if root.Execute() == nil || !strings.Contains(out.String(), "omit it for "+installed) {
 		t.Error(&out)
 	}
 }

@@ -171,7 +171,11 @@ func (a *app) checkConfig(cmd *cobra.Command, strict bool) error {
 // defaultToInstalled selects the installed file, as replctl does, unless there is another file or
 // the flags and the environment describe a node.
 func (a *app) defaultToInstalled(cmd *cobra.Command) {
-	if a.file != "" || cmd.Flags().Changed("config") {
+	if a.file != "" {
+		return
+	}
+	if cmd.Flags().Changed("config") {
+		fmt.Fprintf(a.err, "warning: --config is empty, so no file is read; omit it for %s\n", a.installed)
 		return
 	}
 	if c, _ := a.loadConfig(cmd); c == nil || (c.Cluster != "" && c.Node != "" && c.Data != "") {

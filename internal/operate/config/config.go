@@ -250,7 +250,7 @@ type Log struct {
 
 // Shutdown configures graceful shutdown.
 type Shutdown struct {
-	Timeout time.Duration `key:"timeout" default:"30s" doc:"how long SIGTERM may take to drain and flush before the process exits hard; unless it is set, a save in place of Redis goes on while it makes progress"`
+	Timeout time.Duration `key:"timeout" default:"30s" doc:"how long SIGTERM may take to finish requests and flush before the process exits hard; unless it is set, a save in place of Redis goes on while it makes progress"`
 }
 
 // HasStopTimeout reports whether the operator has set stop.timeout.

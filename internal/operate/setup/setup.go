@@ -170,7 +170,22 @@ func (c *Cluster) Check() error {
 		return fmt.Errorf("--forward-port %d: want a port up to 65535 that nothing else uses, such as 6380", c.ForwardPort)
 	}
 	return errors.Join(c.checkShards(data), checkUsers(c.Users), c.checkInstance(), c.checkFrom(),
-		c.checkRehearsal())
+		c.checkRehearsal(), c.checkPorts())
+}
+
+func (c *Cluster) checkPorts() error {
+	check := func(flag string, port, usual int) error {
+		if port < 1 || port > math.MaxUint16 {
+			return fmt.Errorf("--%s %d: want a port from 1 to 65535, such as %d", flag, port, usual)
+		}
+		return nil
+	}
+	err := check("port", c.Port, DefaultPort)
+	if c.RedisServer { // its redis.conf has the ports for clients
+		return err
+	}
+	return errors.Join(err, check("client-port", c.ClientPort, DefaultClientPort),
+		check("sentinel-port", c.SentinelPort, DefaultSentinelPort))
 }
 
 // WriteFiles creates all files. It does not overwrite existing ones.

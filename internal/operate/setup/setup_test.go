@@ -141,3 +141,14 @@ func TestNewClusterRemovesCopiedUsers(t *testing.T) {
 		t.Error(s.read("a/repld.yml"))
 	}
 }
+
+func TestImpossiblePortsAreRefused(t *testing.T) {
+	for _, port := range []int{0, -1, 65536} {
+		c := cluster(t, "a=192.0.2.11")
+		c.Port, c.ClientPort, c.SentinelPort = port, port, port
+		err := c.WriteFiles()
+		if err == nil || strings.Count(err.Error(), "want a port from 1 to 65535") != 3 {
+			t.Errorf("port %d: %v", port, err)
+		}
+	}
+}

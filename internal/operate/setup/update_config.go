@@ -153,8 +153,7 @@ func (u *updater) updateOwnAddress(doc *document, m Member) {
 		}
 	}
 	if host != m.Host && host == f.host() {
-		u.warn("clients still find %s at %s; if the machine has lost that address, repeat this "+
-			"command with --moved %[1]s=%[2]s", m.Name, host)
+		u.warnOfClientHost(m.Name, host)
 	}
 }
 

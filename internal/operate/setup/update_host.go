@@ -33,6 +33,9 @@ func (u *updater) checkMoved() error {
 				name, u.Dir, strings.Join(u.peerNames(), ", "))
 		}
 		peerHost, _ := splitAddr(valueOf(field(f.ownEntry(), "addr")))
+		if former == "" && peerHost == m.Host && f.host() != m.Host {
+			u.warnOfClientHost(name, f.host()) // it may be on a second network
+		}
 		former = cmp.Or(former, peerHost, f.host())
 		u.Moved[name] = former
 		known := []string{f.host(), peerHost}
@@ -42,6 +45,11 @@ func (u *updater) checkMoved() error {
 		}
 	}
 	return nil
+}
+
+func (u *updater) warnOfClientHost(node, host string) {
+	u.warn("clients still find %s at %s; if the machine has lost that address, repeat this "+
+		"command with --moved %[1]s=%[2]s", node, host)
 }
 
 // movesSingleNode reports whether the update only gives a node without peers a new host.

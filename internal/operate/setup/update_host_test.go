@@ -88,6 +88,18 @@ func TestMovedNodeNeedsNoFormerHost(t *testing.T) {
 	}
 }
 
+func TestLateMoveNamesTheHostOfClients(t *testing.T) {
+	s := saved{cluster(t, "a=192.0.2.11", "b=192.0.2.12", "w=192.0.2.13:witness"), t}
+	noError(t, s.WriteFiles())
+	u := s.request("a=192.0.2.11 b=192.0.2.33 w=192.0.2.13:witness")
+	for _, u.Moved = range []map[string]string{nil, {"b": ""}} {
+		r, err := u.Apply()
+		if err != nil || !strings.Contains(fmt.Sprint(r.Warnings), "--moved b=192.0.2.12") {
+			t.Fatalf("with --moved %v: %+v, %v", u.Moved, r, err)
+		}
+	}
+}
+
 func TestMovedNodeKeepsRenewedHosts(t *testing.T) {
 	s := newSaved(t, 0)
 	_, err := certs.Renew(certs.Request{
