@@ -283,6 +283,7 @@ func (g *builder) newPurge() *purge.Service {
 		Status:   g.status.ClusterStatus,
 		Active:   g.Self.Active,
 		Shipping: g.ship.Shipping,
+		Shipped:  g.ship.AwaitPoll,
 		Now:      g.clocks.Now,
 		History: func() string {
 			h := g.node.Origin.History(g.Log)

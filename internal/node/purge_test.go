@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -233,7 +234,7 @@ func TestPurgeAndTheArchive(t *testing.T) {
 // R38: a lagged log-shipping standby names the deletions that it has received but not applied.
 func TestPurgeOfLaggedShippingStandby(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		const delay = time.Minute
+		const delay = 5 * time.Second
 		c, dir := newArchivingCluster(t, nil)
 		a := c.nodes["a"]
 		a.mustSet("k")
@@ -241,13 +242,10 @@ func TestPurgeOfLaggedShippingStandby(t *testing.T) {
 		dr := newShippingCluster(t, dir, func(o *Options) { o.Mode, o.ApplyDelay = settings.ModeLagged, delay })
 		dr.start()
 		z := dr.nodes["z"]
-		a.send([]string{"SET", "secret", marked.Marker}, []string{"DEL", "secret"})
-		until(t, func() error {
-			if z.logEnd().LSN < a.applied().LSN {
-				return errors.New("not shipped")
-			}
-			return nil
-		})
+		bubble.Settle()
+		c.deleteSecret()
+		_, err := admin.Purge.Run(t.Context(), a.api(), forcedPurge, ignore)
+		requireNoError(t, err)
 		first, err := admin.Purge.Run(t.Context(), z.api(), forcedPurge, ignore)
 		if err != nil || first.EndsByItself() {
 			t.Fatalf("before the delay: %+v, %v", first, err)
@@ -257,6 +255,12 @@ func TestPurgeOfLaggedShippingStandby(t *testing.T) {
 		requireNoError(t, err)
 		if files, err := marked.Files(dr.disks["z"], "data"); !last.EndsByItself() || files != nil || err != nil {
 			t.Errorf("after the delay: %+v, the marker is in %v, %v", last, files, err)
+		}
+		c.stop("a")
+		c.stop("b")
+		requireNoError(t, os.RemoveAll(dir))
+		if _, err := admin.Purge.Run(t.Context(), z.api(), forcedPurge, ignore); admin.CodeOf(err) != admin.CodeRefused {
+			t.Errorf("without the source's archive: %v", err)
 		}
 	})
 }

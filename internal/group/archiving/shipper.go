@@ -64,6 +64,7 @@ type Shipper struct {
 		newest    wal.Position  // end of the archive at the last poll
 		failed    error
 		looked    time.Time
+		polls     int // the number that have ended with a result
 	}
 }
 
@@ -116,6 +117,9 @@ func (s *Shipper) followArchive(ctx context.Context) {
 		}
 		if !errors.Is(context.Cause(polling), errPromotionReads) {
 			s.recordResult(err)
+			s.mu.Lock()
+			s.mu.polls++
+			s.mu.Unlock()
 		}
 		select {
 		case <-t.C:
@@ -142,6 +146,24 @@ func (s *Shipper) recordResult(err error) {
 		text += " (correct ship.url; or, to follow this archive, move the data directory away and restart)"
 	}
 	s.o.Alarms.Raise(AlarmShip, text)
+}
+
+// AwaitPoll returns nil once the log has all that was in the archive at the call, or the error
+// that prevents that.
+func (s *Shipper) AwaitPoll(ctx context.Context) error {
+	result := func() (int, error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.mu.polls, s.mu.failed
+	}
+	first, err := result()
+	// The poll in progress may have listed the archive before the call.
+	for polls := first; err == nil && polls < first+2 && s.Shipping(); polls, err = result() {
+		if sleep.For(ctx, 100*time.Millisecond) != nil {
+			return context.Cause(ctx)
+		}
+	}
+	return err
 }
 
 var errDiskFull = errors.New("the disk is nearly full")

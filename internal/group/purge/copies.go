@@ -31,15 +31,23 @@ func (s *step) listCopies(saved time.Time) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// listDataDir covers a data directory, and what restores have moved beside it.
+// listDataDir covers a data directory, and what restores and the manual's procedures have moved
+// beside it.
 func (s *step) listDataDir(dir string) error {
 	beside, err := s.o.FS.List(filepath.Dir(dir))
 	if err != nil { // the parent need not be readable
 		s.addUnexamined(dir + "." + datadir.AsidePrefix + "*")
 	}
 	for _, name := range beside {
-		if strings.HasPrefix(name, filepath.Base(dir)+"."+datadir.AsidePrefix) {
-			s.addCopy(filepath.Join(filepath.Dir(dir), name), "the data that a restore has replaced")
+		path := filepath.Join(filepath.Dir(dir), name)
+		switch suffix, isBeside := strings.CutPrefix(name, filepath.Base(dir)+"."); {
+		case !isBeside:
+		case strings.HasPrefix(suffix, datadir.AsidePrefix):
+			s.addCopy(path, "the data that a restore has replaced")
+		case suffix == "old":
+			s.addCopy(path, "a former data directory")
+		case s.hasData(path): // another node may be using it
+			s.addUnexamined(path)
 		}
 	}
 	return s.listEntries(dir, datadir.OfNode, datadir.OfShards)

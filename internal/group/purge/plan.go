@@ -26,6 +26,9 @@ func (r *run) plan(ctx context.Context, resume string) (err error) {
 	}
 	if !r.o.Shipping() {
 		r.epoch = r.o.Store.State.Applied().Epoch
+	} else if err := r.o.Shipped(ctx); err != nil {
+		return admin.RefusedErrorf("this node may lack the deletions of its source, because log shipping "+
+			"fails: %v; see replctl status", err)
 	}
 	r.out.LSN = cmp.Or(r.scope.target, r.lastKnown())
 	r.out.Costs = r.commonCosts(ctx, status)

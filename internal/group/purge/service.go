@@ -38,6 +38,8 @@ type Options struct {
 	Active   func() bool
 	Shipping func() bool      // reports whether the node is a log-shipping standby
 	Now      func() time.Time // the agreed time
+	// Shipped waits until such a standby has the log that its source has archived.
+	Shipped func(context.Context) error
 	// History returns a text that changes when committed records of the group are given up.
 	History func() string
 	// Working reports whether a background job has a lasting backlog, and works it off.
