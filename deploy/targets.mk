@@ -34,12 +34,14 @@ $(RELEASED:=/bin/repld): bin/tools/repld@%/bin/repld:
 
 # The tool fails for a module whose license is unknown or forbidden, and adds the source where the
 # license asks for it. It skips the standard library, and warns of every package with assembly.
+# The modules' tests are not linked, and have keys that a scan for secrets would report.
 licenses: $(GOLICENSES) ## bin/licenses: the license notices of repld, Go and all linked modules
 	@rm -rf bin/licenses
 	GOROOT=$$(go env GOROOT) GOOS=linux $(GOLICENSES) save ./cmd/... --ignore repld \
 	  --save_path bin/licenses 2>bin/licenses.log || { cat bin/licenses.log; exit 1; }
 	@mkdir bin/licenses/go && cp LICENSE bin/licenses/ && cp "$$(go env GOROOT)/LICENSE" bin/licenses/go/
 	@chmod -R u=rwX,go=rX bin/licenses
+	@find bin/licenses \( -name testdata -o -name '*_test.go' -o -name '.*' \) -prune -exec rm -rf {} +
 
 sbom: packages $(SYFT) ## bin/repld.spdx.json: the modules in the packages' binaries
 	SYFT_CHECK_FOR_APP_UPDATE=false SYFT_GOLANG_SEARCH_LOCAL_MOD_CACHE_LICENSES=true \

@@ -37,6 +37,9 @@ func requireNotices(t *testing.T, root string) {
 			t.Errorf("%s has no notice for %s", dir, module.Path)
 		}
 	}
+	if keys := run(t, "find", dir, "-name", "*.pem"); keys != "" {
+		t.Errorf("the notices include %s", keys)
+	}
 }
 
 func TestImageHasLicenseNotices(t *testing.T) {
