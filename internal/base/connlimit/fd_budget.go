@@ -35,11 +35,16 @@ func NewFDBudget(n int) *FDBudget {
 // Bounds on the descriptors reserved for the log, the state and the peers.
 const minReserved, maxReserved = 128, 4096
 
+// ampleLimit is more than the clients of a node need. A quarter of any further descriptors is
+// reserved too, for the tables of many groups.
+const ampleLimit = 1 << 18
+
 // SplitFDLimit divides the process's descriptor limit between inbound connections and the node's
 // own needs: its log, state and peers.
-func SplitFDLimit() (connections, reserved int) {
-	n := platform.OpenFiles()
-	reserved = min(max(n/4, minReserved), maxReserved)
+func SplitFDLimit() (connections, reserved int) { return splitFDLimit(platform.OpenFiles()) }
+
+func splitFDLimit(n int) (connections, reserved int) {
+	reserved = min(max(n/4, minReserved), maxReserved) + max(n-ampleLimit, 0)/4
 	return max(n-reserved, 1), reserved
 }
 

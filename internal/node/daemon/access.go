@@ -63,6 +63,9 @@ func (d *daemon) restrictToUsers(l net.Listener, socket, text string, users, gro
 // own files.
 func (d *daemon) budgetFileDescriptors(o *node.Options) {
 	_, reserved := connlimit.SplitFDLimit()
+	if d.siblings != nil {
+		reserved /= len(d.siblings.parent.config.Groups)
+	}
 	o.Files, o.State.OpenFiles = d.process.files, min(reserved/2, o.State.OpenFiles)
 	o.Client.MaxClients = d.maxClients(d.config)
 }

@@ -115,7 +115,7 @@ func (d *daemon) open() (err error) {
 	o.Memory = d.process.memory
 	o.Client.TLS = d.clientTLS != nil
 	if d.siblings != nil {
-		o.Groups, o.State.OpenFiles = d.siblings.Groups, o.State.OpenFiles/len(d.siblings.parent.config.Groups)
+		o.Groups = d.siblings.Groups
 	}
 	if r := d.process.o.Redis; r != nil {
 		r.configure(&o, d.config)
