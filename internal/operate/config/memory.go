@@ -15,6 +15,8 @@ const (
 	minAutoCache     = settings.Size(16 << 20)
 	unknownAutoCache = settings.Size(160 << 20)
 	maxAutoMemtable  = settings.Size(32 << 20)
+	// minWriteMemory is what a group takes under writes, however small its memtables are.
+	minWriteMemory = settings.Size(5 << 20)
 )
 
 // memoryDivisors maps each size whose default shrinks with the memory to the fraction of the memory
@@ -80,7 +82,7 @@ func (c *Config) checkMemory(p *problems) {
 	var caches settings.Size
 	for _, g := range c.GroupConfigs() {
 		if g.Role != RoleWitness {
-			caches += g.State.Cache + 2*g.State.Memtable
+			caches += g.State.Cache + max(2*g.State.Memtable, minWriteMemory)
 		}
 	}
 	room := memory - settings.Size(membudget.Reserve(int64(memory)))

@@ -38,6 +38,19 @@ func TestSizesFollowTheMemory(t *testing.T) {
 	}
 }
 
+func TestTooManyGroupsForTheMemoryGetAWarning(t *testing.T) {
+	for groups, warns := range map[int]bool{20: false, 64: true} {
+		text := "cluster: shop\nnode: a\ndata: /var/lib/repld\nlimits: {memory: 384MiB}\ngroups:\n"
+		for i := range groups {
+			text += fmt.Sprintf("- name: g%d\n", i)
+		}
+		c, err := config.Load(config.LoadOptions{File: write(t, text)})
+		if err != nil || strings.Contains(fmt.Sprint(c.Warnings), "will be exceeded") != warns {
+			t.Errorf("%d groups: %v, %v", groups, c.Warnings, err)
+		}
+	}
+}
+
 func TestCacheNeedsRestartOnlyIfThatMatters(t *testing.T) {
 	const auto = "state: {cache: auto}, limits.memory: "
 	const witness = `role: witness, insecure: true, peers: [{name: a, addr: "a:1", role: witness},
