@@ -61,11 +61,12 @@ func (s *Session) timeBatch() {
 	if s.mode == modeSubmit && s.batch.wroteRecord() {
 		s.srv.opts.Latencies.Execute.Observe(t.executed, 1)
 	}
-	if s.relayed {
+	// Only the active knows how long a command was blocked, so it counts such a command for the
+	// standby. A refused one will be sent again.
+	switch mayBlock := s.batch.mayBlockOnKey(); {
+	case s.relayed && (!mayBlock || s.refused != nil):
 		return
-	}
-	// A standby does not learn how much of its wait for the active was that of a blocking command.
-	if s.mode == modeView && s.batch.mayBlockOnKey() {
+	case s.mode == modeView && mayBlock:
 		t.waitEnded = time.Since(t.srv.started)
 		return
 	}

@@ -43,3 +43,17 @@ func TestRequestsOfHeldBatchesAreTimed(t *testing.T) {
 		awaitTimed(t, s.opts.Latencies, 1, 3)
 	})
 }
+
+func TestActiveTimesForwardedCommandsThatMayBlock(t *testing.T) {
+	onStandby := new(backend.Latencies)
+	pair := newForwardingPair(t, Options{Latencies: onStandby})
+	pair.client.do("RPUSH jobs 1 2 3")
+	pair.client.do("BLMOVE jobs busy LEFT LEFT 5")
+	pair.client.pipeline("BRPOP jobs 5", "LLEN jobs", "BRPOP none 0.01")
+	pair.client.do("XREAD BLOCK 1 STREAMS events $")
+	for _, command := range []string{"MULTI", "BRPOP jobs 5", "EXEC"} {
+		pair.client.do(command)
+	}
+	awaitTimed(t, onStandby, 1, 2)
+	awaitTimed(t, pair.active.opts.Latencies, 1, 3)
+}
