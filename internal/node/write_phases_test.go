@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,7 +18,7 @@ import (
 	"repld/test/support/respclient"
 )
 
-// Each phase of a write shows in INFO and in the metrics.
+// Each phase of a write shows in INFO and in the metrics. CONFIG RESETSTAT resets only the former.
 func TestPhasesOfWrites(t *testing.T) { bubble.Test(t, testPhasesOfWrites) }
 func testPhasesOfWrites(t *testing.T) {
 	const writes = 20
@@ -33,19 +34,31 @@ func testPhasesOfWrites(t *testing.T) {
 			t.Fatalf("%q, %v", line, err)
 		}
 	}
-	fmt.Fprint(conn, "INFO repld\r\n")
-	info, err := respclient.Read(in)
-	requireNoError(t, err)
+	do := func(command string) string {
+		t.Helper()
+		fmt.Fprint(conn, command+"\r\n")
+		reply, err := respclient.Read(in)
+		requireNoError(t, err)
+		return reply.Text()
+	}
+	info := do("INFO repld")
+	synctest.Wait()
+	do("CONFIG RESETSTAT")
+	do("SET k v")
+	if got := do("INFO repld"); !strings.Contains(got, "write_execute:count=1,") ||
+		!strings.Contains(got, "write_fsync:count=1,") {
+		t.Errorf("one write after CONFIG RESETSTAT:\n%s", got)
+	}
 	w := httptest.NewRecorder()
 	c.nodes["a"].MonitoringHandler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
-	if want := fmt.Sprintf(`(?m)^repld_write_duration_seconds_count{.*} %d$`, writes); !regexp.MustCompile(want).MatchString(w.Body.String()) {
+	if want := fmt.Sprintf(`(?m)^repld_write_duration_seconds_count{.*} %d$`, writes+1); !regexp.MustCompile(want).MatchString(w.Body.String()) {
 		t.Errorf("no %s in:\n%s", want, w.Body)
 	}
-	if _, load := c.nodes["a"].clientLoad(); load.WriteLatency.Total() != writes {
+	if _, load := c.nodes["a"].clientLoad(); load.WriteLatency.Total() != writes+1 {
 		t.Errorf("the status has these durations of writes: %v", load.WriteLatency)
 	}
 	for _, name := range []string{"execute", "queue", "encode", "fsync", "replicate", "apply", "reply"} {
-		for where, text := range map[string]string{`write_` + name + `:count=(\d+),`: info.Text(), `repld_write_phase_seconds_count{.*phase="` + name + `".*} (\d+)`: w.Body.String()} {
+		for where, text := range map[string]string{`write_` + name + `:count=(\d+),`: info, `repld_write_phase_seconds_count{.*phase="` + name + `".*} (\d+)`: w.Body.String()} {
 			m := regexp.MustCompile(where).FindStringSubmatch(text)
 			if m == nil {
 				t.Errorf("no %s in:\n%s", where, text)

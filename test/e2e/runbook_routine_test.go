@@ -38,7 +38,10 @@ func findLatency(active *host) {
 	page := s.section("High latency")
 	active.expect(page.next(), 0, 3) // doctor also judges the test's machine
 	active.doRest(page)
-	active.find(active.do(s.section("Write latency").next()), `write_fsync:.*p50_usec=\d+,p99_usec`)
+	page = s.section("Write latency")
+	active.do(page.next())
+	active.redis("SET measured 1", "OK")
+	active.find(active.do(page.next()), `write_execute:count=1,usec=\d+`)
 	active.do(s.section("Hot keys").next() + " --duration 100ms")
 }
 

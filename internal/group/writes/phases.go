@@ -153,11 +153,9 @@ func (p *Phases) Commits() (count uint64, seconds float64) {
 func (p *Phases) Stats() []backend.PhaseLatency {
 	out := make([]backend.PhaseLatency, 0, phaseCount)
 	for i, h := range p.histograms {
-		counts := h.Buckets()
 		out = append(out, backend.PhaseLatency{
-			Name: phaseNames[i], Count: uint64(counts.Total()),
+			Name: phaseNames[i], Buckets: h.Buckets(),
 			Sum: time.Duration(h.Seconds() * float64(time.Second)),
-			P50: counts.Quantile(0.50), P99: counts.Quantile(0.99),
 		})
 	}
 	return out

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"repld/internal/base/latency"
 	"repld/internal/kv"
 	"repld/wal"
 )
@@ -190,10 +191,18 @@ type Status struct {
 
 // PhaseLatency holds latency statistics for one phase of the write path since the node started.
 type PhaseLatency struct {
-	Name     string
-	Count    uint64        // number of samples
-	Sum      time.Duration // total of all samples
-	P50, P99 time.Duration
+	Name    string
+	Buckets latency.Buckets
+	Sum     time.Duration // total of all samples
+}
+
+// Since returns the samples that were added after base.
+func (p PhaseLatency) Since(base PhaseLatency) PhaseLatency {
+	for i, n := range base.Buckets {
+		p.Buckets[i] -= n
+	}
+	p.Sum -= base.Sum
+	return p
 }
 
 // StandbyStatus describes a standby as the active sees it. Only standbys whose acks count are

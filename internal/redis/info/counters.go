@@ -35,12 +35,18 @@ type Counters struct {
 	rates                                                                    rates
 	// The group's counters at the last Reset.
 	groupBase atomic.Pointer[backend.Totals]
+	phaseBase atomic.Pointer[[]backend.PhaseLatency]
 }
 
 // Reset zeroes the counters that CONFIG RESETSTAT resets. Fault counters keep their values.
 // So do those of the group, which also feed its metrics: INFO subtracts their present values.
-func (c *Counters) Reset(group backend.Totals) {
-	c.groupBase.Store(&group)
+func (c *Counters) Reset(group *backend.Status) {
+	totals := group.Local.Details().Totals
+	c.groupBase.Store(&totals)
+	if group.Phases != nil {
+		phases := group.Phases()
+		c.phaseBase.Store(&phases)
+	}
 	for _, n := range []*atomic.Uint64{&c.Connections, &c.Rejected, &c.Errors} {
 		n.Store(0)
 	}
@@ -55,6 +61,20 @@ func (c *Counters) sinceReset(group backend.Totals) backend.Totals {
 		return group.Since(*base)
 	}
 	return group
+}
+
+func (c *Counters) phasesSinceReset(group *backend.Status) []backend.PhaseLatency {
+	if group.Phases == nil {
+		return nil
+	}
+	base := c.phaseBase.Load() // first, so that a concurrent Reset makes nothing negative
+	phases := group.Phases()
+	if base != nil {
+		for i, before := range *base {
+			phases[i] = phases[i].Since(before)
+		}
+	}
+	return phases
 }
 
 // Read returns the current values.

@@ -290,10 +290,10 @@ func (t *replyBuilder) repld() {
 	}
 	t.linef("unknown_outcomes:%d", t.Counters.Unknown.Load())
 	t.linef("panics:%d", t.Counters.Panics.Load())
-	if t.st.Phases != nil {
-		for _, p := range t.st.Phases() {
-			t.linef("write_%s:count=%d,usec=%d,p50_usec=%d,p99_usec=%d", p.Name, p.Count, p.Sum.Microseconds(), p.P50.Microseconds(), p.P99.Microseconds())
-		}
+	for _, p := range t.Counters.phasesSinceReset(t.st) {
+		t.linef("write_%s:count=%.0f,usec=%d,p50_usec=%d,p99_usec=%d",
+			p.Name, p.Buckets.Total(), p.Sum.Microseconds(),
+			p.Buckets.Quantile(0.50).Microseconds(), p.Buckets.Quantile(0.99).Microseconds())
 	}
 }
 

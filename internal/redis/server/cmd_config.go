@@ -108,7 +108,7 @@ func (c *call) sizeLimitParams() (params.Current, error) {
 
 func cmdConfigResetStat(c *call) error {
 	s := c.s.srv
-	s.stats.Reset(c.groupStatus().Local.Details().Totals)
+	s.stats.Reset(c.groupStatus())
 	s.shared.Hits.Reset()
 	s.shared.Misses.Reset()
 	s.replicas.Syncs.Store(0)
