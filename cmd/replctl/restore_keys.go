@@ -115,6 +115,8 @@ func (r *keyRestore) run(ctx context.Context, groups []admin.Group) error {
 	}
 	if err != nil {
 		err = r.explainInterruption(err)
+	} else if line := r.replacementOfPlan(); line != nil {
+		r.result.Command = line.String()
 	} else if r.o.Plan {
 		r.result.Command = r.plannedCommand().String()
 	}

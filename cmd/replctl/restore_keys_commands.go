@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"repld/wal"
 )
@@ -82,6 +83,64 @@ func (r *keyRestore) plannedCommand() commandLine {
 	return r.exactCommand()
 }
 
+// outdatedPattern returns the pattern that matches only the outdated key of g. It returns "" unless
+// there is exactly one, whose name can be typed.
+func outdatedPattern(g *keyGroup) string {
+	if len(g.Target.Listed) != 1 || g.Target.Listed[0].Truncated {
+		return ""
+	}
+	name, err := strconv.Unquote(`"` + g.Target.Listed[0].Name + `"`)
+	unprintable := func(c rune) bool { return c == utf8.RuneError || !strconv.IsPrint(c) }
+	if err != nil || strings.ContainsFunc(name, unprintable) {
+		return ""
+	}
+	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace(name)
+}
+
+// lastWriteCommand returns the command for the last write of the only outdated key of g, or nil. If
+// that would overwrite a value, the command is a plan.
+func (r *keyRestore) lastWriteCommand(g *keyGroup) commandLine {
+	pattern := outdatedPattern(g)
+	if pattern == "" {
+		return nil
+	}
+	key := g.Target.Listed[0]
+	line := r.withoutTarget(g, "keys", "replace").
+		with("--keys", pattern, "--db", fmt.Sprint(key.Database), "--to-lsn", fmt.Sprint(key.LSN))
+	if r.replace || !r.o.Plan {
+		line = line.with("--replace", "--plan")
+	}
+	return line
+}
+
+// replacementOfPlan returns the [keyRestore.lastWriteCommand] of a plan that concerns only an
+// outdated key, or nil. The patterns must name that key, because a plan does not list missing keys.
+func (r *keyRestore) replacementOfPlan() commandLine {
+	if !r.o.Plan || len(r.result.Groups) != 1 {
+		return nil
+	}
+	g := r.result.Groups[0]
+	if !slices.Equal(r.patterns, []string{outdatedPattern(g)}) {
+		return nil
+	}
+	for _, written := range g.Prefixes {
+		if written.Database != g.Target.Listed[0].Database {
+			return nil
+		}
+	}
+	return r.lastWriteCommand(g)
+}
+
+// withoutTarget returns the typed command for g alone, without its target, databases and consent.
+func (r *keyRestore) withoutTarget(g *keyGroup, without ...string) commandLine {
+	line := r.typed(append(without, "plan", "timeout", "force", "resume", "db",
+		"before", "since", "after", "to-time", "to-lsn")...)
+	if r.severalGroups {
+		line = line.with("--group", g.Group)
+	}
+	return line
+}
+
 // canUndo reports whether the state at the start can be built after the run. A plan does not count
 // on the log that a node keeps for an hour, because a restart ends that.
 func (r *keyRestore) canUndo(g *keyGroup) bool {
@@ -94,10 +153,7 @@ func (r *keyRestore) canUndo(g *keyGroup) bool {
 
 // undoCommand returns the command that plans a return to the start.
 func (r *keyRestore) undoCommand(g *keyGroup) string {
-	line := r.typed("plan", "timeout", "force", "resume", "db", "before", "since", "after", "to-time", "to-lsn")
-	if r.severalGroups {
-		line = line.with("--group", g.Group)
-	}
+	line := r.withoutTarget(g)
 	if g.Target.Databases != nil {
 		line = line.with("--db", joinNumbers(g.Target.Databases))
 	}

@@ -97,12 +97,9 @@ func (r *keyRestore) writeCounts(w io.Writer, g *keyGroup) {
 
 func (r *keyRestore) writeKeyAdvice(w io.Writer, g *keyGroup) {
 	if n := g.Target.Outdated; n > 0 {
-		flags := "--keys KEY --db DB --to-lsn LSN"
-		if r.severalGroups {
-			flags += " --group " + g.Group
-		}
-		fmt.Fprintf(w, "WARNING: the target LACKS THE LAST WRITES of %s, deleted or overwritten later\n"+
-			"  restore each outdated key alone, first or with --replace: %s\n", plural.Count(n, "key"), flags)
+		fmt.Fprintf(w, "WARNING: the target LACKS THE LAST WRITES of %s, deleted or "+
+			"overwritten later\n", plural.Count(n, "key"))
+		r.writeOutdatedRemedy(w, g)
 	}
 	if g.Target.MoreOutdated {
 		fmt.Fprintln(w, "WARNING: the target MAY LACK THE LAST WRITES of other keys: a part of the log "+
@@ -114,6 +111,22 @@ func (r *keyRestore) writeKeyAdvice(w io.Writer, g *keyGroup) {
 	}
 	if g.NearsSizeLimit {
 		fmt.Fprintln(w, "WARNING: the run may stop at 95 % of the size limit; raise limits.size or maxmemory")
+	}
+}
+
+func (r *keyRestore) writeOutdatedRemedy(w io.Writer, g *keyGroup) {
+	switch line := r.lastWriteCommand(g); {
+	case r.replacementOfPlan() != nil: // the plan ends with it
+	case line == nil:
+		flags := "--keys KEY --db DB --to-lsn LSN"
+		if r.severalGroups {
+			flags += " --group " + g.Group
+		}
+		fmt.Fprintf(w, "  restore each outdated key alone, first or with --replace: %s\n", flags)
+	case r.o.Plan && !r.replace:
+		fmt.Fprintf(w, "  restore that key first: %s\n", line)
+	default:
+		fmt.Fprintf(w, "  for the last write of that key, run: %s\n", line)
 	}
 }
 
@@ -155,6 +168,11 @@ func writeListedKeys(w io.Writer, listed []admin.ListedKey, total uint64) {
 }
 
 func (r *keyRestore) writePlanEnd(w io.Writer) {
+	if line := r.replacementOfPlan(); line != nil {
+		fmt.Fprintf(w, "nothing was changed; to get the last write of the key instead, "+
+			"run:\n  %s\n", line)
+		return
+	}
 	fmt.Fprintln(w, "matching keys that were DELETED ON PURPOSE since the target return too")
 	if r.inAnyGroup(rollbackIsFaster) {
 		fmt.Fprintln(w, "replctl restore --in-place is much faster for this much data, but undoes all "+

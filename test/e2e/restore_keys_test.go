@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"encoding/json"
-	"strings"
 	"testing"
 	"time"
 
@@ -78,8 +77,8 @@ func TestRestoreKeysNamesOutdatedKeys(t *testing.T) {
 	_, err := gradual.Exec(t.Context())
 	cluster.Must(t, err)
 	out := c.shell(n, "replctl restore --keys 'k*' --before 'DEL k*'", 3)
-	row := strings.NewReplacer("KEY", "k2", "DB", "0", "LSN", c.find(out, `outdated +0 +"k2" +(\d+)`))
-	c.shell(n, "replctl restore --replace --force "+row.Replace(c.find(out, `(?s)of 1 key,.*(--keys KEY .*LSN)`)), 0)
+	plan := c.shell(n, c.find(out, `of that key, run: (replctl .*)`), 0)
+	c.shell(n, c.find(plan, printedRestore), 0)
 	c.expect("[1 2 1]", "MGET", "k1", "k2", "k3")
 }
 
