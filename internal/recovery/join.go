@@ -53,7 +53,11 @@ type Unread struct {
 
 // String returns the range and its cause as a clause.
 func (u Unread) String() string {
-	return fmt.Sprintf("LSN %d to %d are not searched: %v", u.First, u.Last, u.Cause)
+	cause := u.Cause.Error()
+	if errors.Is(u.Cause, wal.ErrTrimmed) {
+		cause = "they are no longer in the log"
+	}
+	return fmt.Sprintf("LSN %d to %d are not searched: %s", u.First, u.Last, cause)
 }
 
 // Scan is like [Join] for a search: where no log has the next frame, it goes on with the first that

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -38,6 +39,9 @@ func TestScanPassesOverLogThatIsTrimmedMeanwhile(t *testing.T) {
 	}, logs...)
 	must(t, err)
 	if len(unread) != 1 || !unread[0].IsGap() || unread[0].Last != log.Start().LSN || last != l.End().LSN {
-		t.Errorf("the scan has ended at LSN %d, without %v", last, unread)
+		t.Fatalf("the scan has ended at LSN %d, without %v", last, unread)
+	}
+	if got := unread[0].String(); !strings.HasSuffix(got, ": they are no longer in the log") {
+		t.Errorf("the gap is described as %q", got)
 	}
 }
