@@ -15,6 +15,21 @@ type Service struct {
 	StoresUsers     bool `json:"stores_users,omitempty"`
 }
 
+// otherSecrets names the secrets that both s and other have, with different values.
+func (s *Service) otherSecrets(other *Service) (parts []string) {
+	if s == nil || other == nil {
+		return nil
+	}
+	differ := func(a, b string) bool { return a != "" && b != "" && a != b }
+	if differ(s.Password, other.Password) {
+		parts = append(parts, "password")
+	}
+	if differ(s.Users, other.Users) {
+		parts = append(parts, "users")
+	}
+	return parts
+}
+
 // Lacks names the parts of other that s does not have. A nil Service is unknown, as that of an
 // older release is, and is not compared.
 func (s *Service) Lacks(other *Service) (parts []string) {

@@ -16,7 +16,12 @@ func TestTakeOverComparesService(t *testing.T) {
 		{full, nil, ""},
 		{nil, full, ""},
 		{full, &Service{}, "b lacks these settings of a: client port, client TLS, password, users, archive"},
-		{&Service{Password: "p"}, &Service{Password: "q"}, "b lacks these settings of a: password"},
+		{&Service{Users: "u"}, &Service{Users: "v"}, "a and b differ in these settings: users"},
+		{
+			&Service{Password: "p", Users: "u"}, &Service{Password: "q", Users: "v", Port: true},
+			"a lacks these settings of b: client port; " +
+				"a and b differ in these settings: password, users",
+		},
 		{&Service{ReplicatedUsers: true}, &Service{}, ""}, // during an upgrade
 		{&Service{ReplicatedUsers: true, StoresUsers: true}, &Service{ReplicatedUsers: true}, ""},
 		{&Service{ReplicatedUsers: true, StoresUsers: true}, &Service{}, "b lacks these settings of a: replicated users"},

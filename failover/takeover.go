@@ -86,7 +86,7 @@ type TakeoverForecast struct {
 	// Refusals has an entry for each of Why.
 	Refusals []Refusal
 
-	// Mismatches describes each standby whose Service differs from the active's.
+	// Mismatches describes how the Service of each standby differs from the active's.
 	Mismatches []string
 }
 
@@ -154,13 +154,22 @@ func (p *TakeoverInput) serviceMismatches() (all []string) {
 		if text := cmp.Or(p.describeServiceGap(n, p.Without), p.describeServiceGap(p.Without, n)); text != "" {
 			all = append(all, text)
 		}
+		// Either node may have the newer secret, so the text favors neither.
+		if parts := p.Stands[n].Service.otherSecrets(p.Stands[p.Without].Service); parts != nil {
+			all = append(all, fmt.Sprintf("%s and %s differ in these settings: %s",
+				min(n, p.Without), max(n, p.Without), strings.Join(parts, ", ")))
+		}
 	}
 	return all
 }
 
-// describeServiceGap describes what node lacks of the Service of other, "" if nothing.
+// describeServiceGap describes what node lacks of the Service of other, "" if nothing. A secret
+// that only has another value is left out.
 func (p *TakeoverInput) describeServiceGap(node, other string) string {
-	parts := p.Stands[node].Service.Lacks(p.Stands[other].Service)
+	has, wanted := p.Stands[node].Service, p.Stands[other].Service
+	parts := slices.DeleteFunc(has.Lacks(wanted), func(part string) bool {
+		return slices.Contains(has.otherSecrets(wanted), part)
+	})
 	if len(parts) == 0 {
 		return ""
 	}

@@ -326,7 +326,16 @@ func AlarmOf(f admin.Finding) string {
 	if slices.ContainsFunc(kinds, func(k AlarmKind) bool { return k.Name() == f.Subject }) {
 		return f.Subject
 	}
+	if isAboutLoginFile(f) {
+		return "service-differs"
+	}
 	return subjectAlarms[f.Subject]
+}
+
+// isAboutLoginFile reports whether f says that the nodes differ in the password or the users.
+func isAboutLoginFile(f admin.Finding) bool {
+	key, _, _ := strings.Cut(f.Message, ":")
+	return f.Subject == "settings" && (key == "client.password_file" || key == "client.acl_file")
 }
 
 // subjectAlarms lists the subjects of findings whose alarm has another name.
@@ -388,6 +397,10 @@ func (e *diagnosis) checkTakeOver() {
 		e.addWithReasons("take-over", fmt.Sprintf("if %s failed now, no node could be promoted without data loss", e.st.Active), t.Why)
 	}
 	for _, mismatch := range admin.ValueOrZero(t).Mismatches {
+		if strings.Contains(mismatch, " differ in these settings: ") &&
+			slices.ContainsFunc(e.findings, isAboutLoginFile) {
+			continue
+		}
 		e.addFinding("", "service-differs", admin.MismatchRemedy,
 			"a failover can lock clients out or stop the archive: %s", mismatch)
 	}

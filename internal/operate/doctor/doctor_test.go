@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"repld/failover"
 	"repld/internal/operate/admin"
 )
 
@@ -34,6 +35,17 @@ func TestDiagnose(t *testing.T) {
 	}{
 		"version": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[b].Version = "1.1 go1.26" },
 			"", "version", "1.2 on a and c, 1.1 on b", "upgrade all nodes"},
+		"another password": {func(st *admin.ClusterStatus, all []admin.Checkup) {
+			all[0].Settings["client.password_file"] = "fingerprint aaaa"
+			all[b].Settings["client.password_file"] = "fingerprint bbbb"
+			st.TakeOver.Mismatches = failover.TakeOver(failover.TakeoverInput{
+				Without: "a", Nodes: []string{"a", "b"},
+				Stands: map[string]failover.FailoverStatus{
+					"a": {Service: &failover.Service{Password: "aaaa"}},
+					"b": {Service: &failover.Service{Password: "bbbb"}},
+				},
+			}).Mismatches
+		}, "", "settings", "client.password_file: the file on", "make the intended change"},
 		"no lease": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[0].NotServing = "no lease; start b" },
 			"", "not-serving", "the active a cannot serve: no lease", "start b"},
 		"closed": {func(st *admin.ClusterStatus, _ []admin.Checkup) { st.Nodes[0].Closed = "it has moved" },
