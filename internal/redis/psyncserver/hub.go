@@ -91,8 +91,9 @@ type Hub struct {
 const maxLinks = 8
 
 // Serve replicates to conn until ctx is canceled or the connection fails, and then closes it. If it
-// rejects the replica, it returns an error and leaves conn untouched.
-func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
+// rejects the replica, it returns an error and leaves conn untouched. Otherwise it calls accepted
+// before it sends any data.
+func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf, accepted func()) error {
 	if h.Source == nil {
 		return resp.Errorf("ERR", "this server has no log")
 	}
@@ -113,13 +114,14 @@ func (h *Hub) Serve(ctx context.Context, conn net.Conn, w ReplConf) error {
 	}
 	defer h.removeLink(l)
 	if w.FromActive {
-		return h.relay(ctx, l)
+		return h.relay(ctx, l, accepted)
 	}
 	var err error
 	if l.sentState, err = pinState(h.Source); err != nil {
 		return err
 	}
 	l.log.to, l.log.touched = l.sentState.at, newChangeSet()
+	accepted()
 	h.Syncs.Add(1)
 	h.Logger.Info("full sync to a Redis replica started", "addr", w.Addr, "lsn", l.sentState.at.LSN, "follows", !w.RDBOnly)
 	_ = conn.SetDeadline(time.Time{}) // clear the deadlines of a normal client

@@ -11,10 +11,10 @@ import (
 )
 
 // relay is [Hub.Serve] for the RDB file of the active.
-func (h *Hub) relay(ctx context.Context, l *link) error {
+func (h *Hub) relay(ctx context.Context, l *link, accepted func()) error {
 	defer context.AfterFunc(ctx, func() { _ = l.conn.Close() })()
 	mark := newID()
-	out := &prefixedWriter{link: l, prefix: "$EOF:" + mark + "\r\n"}
+	out := &prefixedWriter{link: l, onFirst: accepted, prefix: "$EOF:" + mark + "\r\n"}
 	if l.PSync {
 		out.prefix = "+FULLRESYNC " + l.id + " 0\r\n" + out.prefix
 	}
@@ -37,14 +37,16 @@ func (h *Hub) relay(ctx context.Context, l *link) error {
 // prefixedWriter leaves the connection untouched until there is data, so that it can still get an
 // error reply.
 type prefixedWriter struct {
-	link   *link
-	prefix string // "" once it has been sent
+	link    *link
+	prefix  string // "" once it has been sent
+	onFirst func() // called before the prefix is sent
 }
 
 // Write implements io.Writer.
 func (w *prefixedWriter) Write(b []byte) (int, error) {
 	if prefix := w.prefix; prefix != "" {
 		w.prefix = ""
+		w.onFirst()
 		_ = w.link.conn.SetDeadline(time.Time{}) // clear the deadlines of a normal client
 		if err := w.link.out.sendRaw(prefix); err != nil {
 			return 0, err

@@ -50,10 +50,12 @@ func cmdSync(c *call) error {
 		return c.Fail("MASTERDOWN This node is a standby that serves no reads. " +
 			"Connect to the active, or use redis-cli 6.2 or later.")
 	}
-	s.audit.report(describeSync(c.Cmd, s.replConf))
 	s.info.Replica.Store(true)
 	defer s.info.Replica.Store(false)
-	err := s.srv.replicas.Serve(s.end.Context(), leasedConn{s.hijack(), &s.identity}, s.replConf)
+	conn := leasedConn{s.hijack(), &s.identity}
+	err := s.srv.replicas.Serve(s.end.Context(), conn, s.replConf, func() {
+		s.audit.report(describeSync(c.Cmd, s.replConf))
+	})
 	if err == nil {
 		s.end.Record(ending.Quit)
 	}
