@@ -22,7 +22,8 @@ import (
 //	6  forwarded commands have flow control, and standbys can hold leases
 //	7  the node can read state version 5
 //	8  the node can read state version 6
-const ProtocolVersion = 8
+//	9  a forwarded request can have its client's address
+const ProtocolVersion = 9
 
 // MaxProtocolVersion is version 4 of the peer protocol. It keeps its value for existing callers;
 // the default of a Mesh is ProtocolVersion.

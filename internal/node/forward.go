@@ -21,12 +21,13 @@ import (
 )
 
 // The first peer protocol versions that support forward.VersionEpochs, forward.VersionOutcomes,
-// forward.Mux and its windows.
+// forward.Mux, its windows, and forward.Origin.
 const (
 	epochsSince   = 3
 	outcomesSince = 4
 	muxSince      = 5
 	windowsSince  = 6
+	originsSince  = 9
 )
 
 // maxOldLinks limits the links to an active that predates forward.VersionOutcomes. Such an active
@@ -173,7 +174,10 @@ func (f *forwarder) openChannel(ctx context.Context, active string) (*forward.Ch
 // muxOptions follows the session of the stream, on whose version both ends agree. The peer's latest
 // session may be with another program.
 func (f *forwarder) muxOptions(s *replicate.Stream) forward.MuxOptions {
-	return forward.MuxOptions{Windows: s.Peer().Version >= windowsSince, Memory: f.memory}
+	v := s.Peer().Version
+	return forward.MuxOptions{
+		Windows: v >= windowsSince, Origins: v >= originsSince, Memory: f.memory,
+	}
 }
 
 // openStream opens a stream that is closed once another node is the active.

@@ -7,7 +7,9 @@
 //	greeting³  link id [16] · epoch u64                          (from the active, once)
 //	request    version u8 · RESP version u8 · LSN u64 · commands u32 · bytes u64 ·
 //	           epoch² u64 · database² u8 ·
-//	           number³ u64 · stamp³ u64 · length³ u32 · ACL rules³ · commands as RESP arrays
+//	           number³ u64 · stamp³ u64 · length³ u32 · ACL rules³ · origin⁹ ·
+//	           commands as RESP arrays
+//	origin⁹    length u8 · address · has process u8 · uid u32 · pid u32
 //	query³     0x80 · link id [16] · epoch u64 · number u64 · stamp u64 · first u32 · count u32
 //	progress³  0x01 · stamp u64                                  (any number, before an answer)
 //	room⁶      0x02 · least u64 · most u64                       (likewise; answered by a u64)
@@ -29,6 +31,9 @@
 // before it. If it is the first, the active asks for room, and executes it again once the standby
 // has sent how many bytes it has reserved. 0 means that it has none, and the command gets -OOM.
 // Each room replaces the last. The active asks for 0 bytes before it waits for its own memory.
+//
+// From peer protocol 9 on, a request may have an [Origin] for the active's audit log. The standby
+// then adds 0x40 to the RESP version.
 //
 // If the client of a request leaves, the standby closes its sending side of the link. The active
 // then refuses a command that is blocked, paused or waits for memory, and answers as usual

@@ -35,6 +35,8 @@ const (
 	goldenGreeting = "aa000000000000000000000000000000 0000000000000007"
 	goldenRequest  = "03 02 0000000000000009 00000001 0000000000000001 0000000000000006 04" +
 		"0000000000000005 0000000000000008 00000001 75 2a"
+	goldenOrigin = "03 42 0000000000000000 00000001 0000000000000001 0000000000000000 00" +
+		"0000000000000000 0000000000000000 00000000 03 733a30 01 000003e8 00000007 2a"
 	goldenProgress = "01 000000000000000b"
 	goldenAnswer   = "00 000000000000000c 000000000000000d 00000001 0000000000000007 00000000 0000"
 	goldenQuery    = "80" + goldenGreeting + "0000000000000005 000000000000000b 00000002 00000003"
@@ -73,14 +75,39 @@ func TestWireFormat(t *testing.T) {
 	same(query, asked, err)
 }
 
-// No decoder accepts more commands than a request may have.
+func TestOriginIsSentOnlyIfTheActiveCanReadIt(t *testing.T) {
+	encode := func(o MuxOptions, origin Origin) []byte {
+		l := &Link{Version: VersionOutcomes, channel: &Channel{mux: newMux(nil, o)}}
+		r := Request{Proto: 2, Commands: 1, Origin: origin}
+		return *l.encode(r, func(b []byte) []byte { return append(b, '*') })
+	}
+	current := MuxOptions{Origins: true}
+	origin := Origin{Addr: "s:0", HasProcess: true, UID: 1000, PID: 7}
+	if got := encode(current, origin); !bytes.Equal(got, unhex(t, goldenOrigin)) {
+		t.Errorf("got %x, want %s", got, goldenOrigin)
+	}
+	if got := encode(MuxOptions{}, origin); !bytes.Equal(got, encode(current, Origin{})) {
+		t.Errorf("an older active gets %x", got)
+	}
+	long := strings.Repeat("x", 300)
+	for sent, want := range map[Origin]Origin{origin: origin, {Addr: long}: {Addr: long[:255]}} {
+		from := bytes.NewBuffer(encode(current, sent))
+		r, _, err := ReadRequest(from, VersionOutcomes)
+		if err != nil || r.Proto != 2 || r.Origin != want || from.String() != "*" {
+			t.Errorf("got %+v, %v and then %q; want %+v", r, err, from, want)
+		}
+	}
+}
+
+// No decoder accepts more commands than a request may have, or an address without a bound.
 func FuzzDecode(f *testing.F) {
-	for _, example := range []string{goldenRequest, goldenQuery, goldenProgress + goldenAnswer} {
+	for _, example := range []string{goldenRequest, goldenOrigin, goldenQuery, goldenProgress + goldenAnswer} {
 		seed.Add(f, unhex(f, example))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if r, _, err := ReadRequest(bytes.NewReader(b), VersionOutcomes); err == nil && r.Commands > MaxForwarded {
-			t.Errorf("request of %d commands", r.Commands)
+		r, _, err := ReadRequest(bytes.NewReader(b), VersionOutcomes)
+		if err == nil && (r.Commands > MaxForwarded || len(r.Origin.Addr) > 255) {
+			t.Errorf("request of %d commands from %q", r.Commands, r.Origin.Addr)
 		}
 		if q, err := ReadOutcomeQuery(bytes.NewReader(b)); err == nil && q.First+q.Count > MaxForwarded {
 			t.Errorf("query %+v", q)

@@ -15,6 +15,8 @@ import (
 type MuxOptions struct {
 	// Windows enables the frames of peer protocol 6. Both ends must have the same value.
 	Windows bool
+	// Origins lets the standby send [Request.Origin], which needs peer protocol 9.
+	Origins bool
 	// Memory is charged with the frames that are unsent or unread. nil means no limit.
 	Memory *membudget.Budget
 }
@@ -26,6 +28,7 @@ type MuxOptions struct {
 type Mux struct {
 	stream  net.Conn
 	windows bool
+	origins bool
 	memory  *membudget.Account
 	accept  func(*Channel) // nil on the standby
 	ended   atomic.Bool
@@ -39,7 +42,7 @@ type Mux struct {
 }
 
 func newMux(stream net.Conn, o MuxOptions) *Mux {
-	m := &Mux{stream: stream, windows: o.Windows, memory: o.Memory.Open(nil)}
+	m := &Mux{stream: stream, windows: o.Windows, origins: o.Origins, memory: o.Memory.Open(nil)}
 	m.channels.byID = map[uint64]*Channel{}
 	m.out.init(m.memory)
 	return m

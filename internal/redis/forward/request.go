@@ -17,6 +17,8 @@ const (
 
 	// effectsFlag is [Request.Effects], in the byte of the RESP version.
 	effectsFlag = 0x80
+	// originFlag, in the same byte, says that the request has a [Request.Origin].
+	originFlag = 0x40
 
 	maxRightsBytes = 16 << 20
 	// maxRequestBytes is above any real request, and keeps sums of sizes from overflowing.
@@ -40,6 +42,8 @@ type Request struct {
 	Stamp wal.LSN
 	// Rights are the ACL rules of the client's user; "" allows everything.
 	Rights string
+	// Origin is sent only if it has an address, on a link with [MuxOptions.Origins].
+	Origin Origin
 }
 
 // Send writes a request. appendCommands appends its r.Commands commands with AppendCommand.
@@ -83,6 +87,10 @@ func (l *Link) encode(r Request, appendCommands func([]byte) []byte) *[]byte {
 	if l.grantsRoom {
 		r.Proto |= effectsFlag
 	}
+	hasOrigin := r.Origin.Addr != "" && l.channel != nil && l.channel.mux.origins
+	if hasOrigin {
+		r.Proto |= originFlag
+	}
 	b := append((*buf)[:0], byte(l.Version), byte(r.Proto))
 	b = binary.BigEndian.AppendUint64(b, uint64(r.Last.LSN))
 	b = binary.BigEndian.AppendUint32(b, uint32(r.Commands))
@@ -94,6 +102,9 @@ func (l *Link) encode(r Request, appendCommands func([]byte) []byte) *[]byte {
 		b = binary.BigEndian.AppendUint64(b, r.Number)
 		b = binary.BigEndian.AppendUint64(b, uint64(r.Stamp))
 		b = append(binary.BigEndian.AppendUint32(b, uint32(len(r.Rights))), r.Rights...)
+	}
+	if hasOrigin {
+		b = r.Origin.appendTo(b)
 	}
 	head := len(b)
 	b = appendCommands(b)
@@ -108,7 +119,7 @@ func ReadRequest(from io.Reader, v Version) (r Request, size uint64, err error) 
 	d := decoder{r: from}
 	version := Version(d.uint(1))
 	proto := int(d.uint(1))
-	r.Proto, r.Effects = proto&^effectsFlag, proto&effectsFlag != 0
+	r.Proto, r.Effects = proto&^(effectsFlag|originFlag), proto&effectsFlag != 0
 	r.Last.LSN = wal.LSN(d.uint(8))
 	r.Commands = int(d.uint(4))
 	size = d.uint(8)
@@ -130,6 +141,9 @@ func ReadRequest(from io.Reader, v Version) (r Request, size uint64, err error) 
 		r.Number = d.uint(8)
 		r.Stamp = wal.LSN(d.uint(8))
 		r.Rights = d.text(d.uint(4), maxRightsBytes)
+	}
+	if proto&originFlag != 0 {
+		r.Origin = d.origin()
 	}
 	return r, size, d.err
 }

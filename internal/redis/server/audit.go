@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"errors"
 	"net"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"repld/internal/base/platform"
 	"repld/internal/redis/commands"
+	"repld/internal/redis/forward"
 	"repld/internal/redis/psyncserver"
 )
 
@@ -19,15 +19,10 @@ type AuditedCommand struct {
 	Command string // such as "config|set"
 	Target  string // the databases, library or names of parameters; may be empty
 	Script  bool   // a script has called it
-	// Forwarded is set on a standby that has sent the command. The active reports it too.
-	Forwarded bool
 
-	User string // empty if only the standby knows it
-	// Either the client's address, or the standby that has its connection. A forwarded request does
-	// not have the address.
-	Addr, Standby string
-	Host          string            // Addr without the port, or "unix socket"
-	Process       *platform.Process // of a client on a unix socket; otherwise nil
+	User    string         // empty if only the standby knows it
+	Client  forward.Origin // zero if the standby has not sent it
+	Standby string         // the node that has forwarded the command, if any
 }
 
 // maxAuditedPerRecord is the number of different commands in one script or transaction from which
@@ -39,7 +34,8 @@ const maxAuditedPerRecord = 64
 // on whether this node learns of the commit.
 type auditor struct {
 	s        *Session
-	socket   net.Conn         // nil unless it is a unix socket
+	socket   net.Conn         // a unix socket whose process has not been looked up; otherwise nil
+	origin   forward.Origin   // see client; on a link, that of the request in progress
 	inRecord []AuditedCommand // the writes of the record that is being evaluated
 }
 
@@ -86,55 +82,31 @@ func (a *auditor) endRecord(appended bool) {
 	a.inRecord = nil
 }
 
-// reportForwarded reports the audited commands that the active may have executed for e, which is
-// the command before s.batch.next. The standby cannot see those that a script calls.
-func (a *auditor) reportForwarded(e *batchEntry, reply []byte) {
-	switch {
-	case e.cmd == nil, e.isQueued(), len(reply) == 0:
-	case reply[0] == '-' && !bytes.HasPrefix(reply, []byte("-UNKNOWN")):
-	case e.cmd.Name != "exec":
-		a.reportIfAudited(e.cmd, e.args, a.s.call.DB)
-	case reply[0] != '_' && !bytes.HasPrefix(reply, []byte("*-1")): // no watched key has changed
-		a.reportTransaction(e)
-	}
-}
-
-func (a *auditor) reportTransaction(exec *batchEntry) {
-	s := a.s
-	db := s.call.DB
-	if exec.endsOwnTransaction() {
-		for _, q := range s.tx.queued {
-			if q.cmd.Name == "select" {
-				if selected, ok := commands.ParseDatabase(q.args[1]); ok {
-					db = selected
-				}
-			}
-			a.reportIfAudited(q.cmd, q.args, db)
+// client returns the origin of the session's commands. Only its first call makes a system call.
+func (a *auditor) client() forward.Origin {
+	if a.socket != nil {
+		if p, err := platform.PeerCredentials(a.socket); err == nil {
+			a.origin.HasProcess = true
+			a.origin.UID, a.origin.PID = uint32(p.UID), uint32(p.PID)
 		}
-		return
+		a.socket = nil
 	}
-	queued := s.batch.entries[:s.batch.next-1]
-	first := len(queued)
-	for first > 0 && queued[first-1].isQueued() {
-		first--
-	}
-	for i := first; i < len(queued); i++ {
-		a.reportIfAudited(queued[i].cmd, queued[i].args, db)
-	}
+	return a.origin
 }
 
-func (a *auditor) reportIfAudited(cmd *commands.Command, args [][]byte, db int) {
-	cmd, args = a.s.srv.shared.Table.Unwrap(cmd, args)
-	if cmd == nil || !cmd.Has(commands.Audited) {
-		return
+// mayReport reports whether executing e may lead to a report, so that the active needs its origin.
+func (a *auditor) mayReport(e *batchEntry) bool {
+	if !e.endsOwnTransaction() {
+		return a.isAuditedOrScript(e.cmd, e.args)
 	}
-	call := AuditedCommand{Command: cmd.Full}
-	// Only the active checks the names of parameters, and a misplaced argument may be a secret.
-	if cmd.Has(commands.Write) {
-		call = describeCall(cmd, args, db)
-	}
-	call.Forwarded = true
-	a.report(call)
+	return slices.ContainsFunc(a.s.tx.queued, func(q queuedCommand) bool {
+		return a.isAuditedOrScript(q.cmd, q.args)
+	})
+}
+
+func (a *auditor) isAuditedOrScript(cmd *commands.Command, args [][]byte) bool {
+	cmd, _ = a.s.srv.shared.Table.Unwrap(cmd, args)
+	return cmd != nil && (cmd.Has(commands.Audited) || cmd.RunsScript())
 }
 
 // report adds the client to call, and passes it on.
@@ -144,18 +116,11 @@ func (a *auditor) report(call AuditedCommand) {
 		return
 	}
 	call.User = s.identity.name()
-	if s.relayed {
-		call.Standby = s.peer
-		if call.Command == "config|set" && !s.call.InExec {
-			call.User = "" // the standby has sent it with its own rights; see replicateSetting
-		}
-	} else {
-		call.Addr, call.Host = s.info.Addr, s.identity.host()
-	}
-	if a.socket != nil {
-		if process, err := platform.PeerCredentials(a.socket); err == nil {
-			call.Process = &process
-		}
+	call.Client = a.client()
+	call.Standby = s.peer
+	if s.relayed && call.Command == "config|set" && !s.call.InExec {
+		// The standby has used its own rights, and reports its client; see replicateSetting.
+		call.User = ""
 	}
 	s.srv.opts.OnAudited(call)
 }

@@ -4,6 +4,7 @@ package server
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -21,13 +22,14 @@ func (a *auditTrail) add(c AuditedCommand) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	words := []string{c.Command, c.Target, "by " + c.User}
-	for word, applies := range map[string]bool{"script": c.Script, "forwarded": c.Forwarded} {
-		if applies {
-			words = append(words, word)
-		}
+	if c.Script {
+		words = append(words, "script")
 	}
-	if (c.Addr == "") == (c.Standby == "") {
-		words = append(words, fmt.Sprintf("from %q and %q", c.Addr, c.Standby))
+	if c.Standby != "" {
+		words = append(words, "through "+c.Standby)
+	}
+	if !c.Client.HasProcess || int(c.Client.PID) != os.Getpid() || c.Client.Addr == "" {
+		words = append(words, fmt.Sprintf("from %+v", c.Client))
 	}
 	a.lines = append(a.lines, strings.Join(strings.Fields(strings.Join(words, " ")), " "))
 }
@@ -67,7 +69,7 @@ func TestDestructiveCommandsAreReported(t *testing.T) {
 
 	replica := dial(t, path)
 	replica.pipeline("REPLCONF rdb-only 1", "SYNC")
-	trail.require(t, "SYNC", "sync export by default")
+	trail.require(t, "a SYNC that is refused, because this server has no log")
 }
 
 func TestUndoneFlushIsNotReported(t *testing.T) {
@@ -79,13 +81,16 @@ func TestUndoneFlushIsNotReported(t *testing.T) {
 	trail.require(t, "a script that was stopped")
 }
 
-func TestForwardedCommandsAreReportedOnBothNodes(t *testing.T) {
+func TestForwardedCommandsAreReportedByTheActive(t *testing.T) {
 	users, err := ParseACL("user alice on >token ~* &* +@all")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var active, standby auditTrail
-	client := newForwardingPairOf(t, Options{OnAudited: active.add}, Options{OnAudited: standby.add, ACL: users}).client
+	p := newForwardingPairOf(t, Options{OnAudited: active.add}, Options{OnAudited: standby.add, ACL: users})
+	open, _ := channelsTo(t, p.active)
+	p.forwarder.set(false, open)
+	client := p.client
 	expect(t, client.pipeline("AUTH alice token"), "+OK")
 	for _, c := range []struct {
 		pipelines [][]string
@@ -95,13 +100,18 @@ func TestForwardedCommandsAreReportedOnBothNodes(t *testing.T) {
 		{[][]string{{"MULTI", "SET k v", "SWAPDB 1 2", "EXEC", "MULTI", "SET k v", "EXEC"}}, "swapdb 1,2 by alice"},
 		{[][]string{{"MULTI"}, {"SELECT 2"}, {"FLUSHDB"}, {"EXEC"}}, "flushdb 2 by alice"},
 		{[][]string{{"WATCH k"}, {"SET k v"}, {"MULTI", "FLUSHDB", "EXEC"}, {"FLUSHALL"}}, "flushall by alice"},
+		{[][]string{{"MULTI", "SWAPDB 1 x", "FUNCTION DELETE none", "FLUSHALL", "EXEC"}}, "flushall by alice"},
+		{[][]string{{"REPLD.ONCE id 60000 FLUSHALL"}}, "flushall by alice"},
+		{[][]string{{viaScript("FLUSHALL")}}, "flushall by alice script"},
+		{[][]string{{"MULTI"}, {viaScript("FLUSHALL")}, {"EXEC"}}, "flushall by alice script"},
+		{[][]string{{"MULTI"}, {"CONFIG SET timeout 77"}, {"EXEC"}}, "config|set timeout by alice"},
 	} {
 		for _, commands := range c.pipelines {
 			client.pipeline(commands...)
 		}
-		active.require(t, c.pipelines, c.want)
-		standby.require(t, c.pipelines, c.want+" forwarded")
+		active.require(t, c.pipelines, c.want+" through a")
+		standby.require(t, c.pipelines)
 	}
-	client.args("EVAL", "redis.call('FLUSHALL')", "0")
-	active.require(t, "a script", "flushall by alice script")
+	client.pipeline("CONFIG SET timeout 78")
+	standby.require(t, "CONFIG SET", "config|set timeout by alice")
 }

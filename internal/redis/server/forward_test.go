@@ -146,7 +146,7 @@ func channelsTo(t *testing.T, s *Server) (open func() (net.Conn, error), stream 
 	served.Go(func() {
 		_ = forward.ServeMux(far, forward.MuxOptions{Windows: true}, func(c *forward.Channel) { serveLink(t, s, c, forward.VersionOutcomes) })
 	})
-	mux := forward.NewMux(near, forward.MuxOptions{Windows: true})
+	mux := forward.NewMux(near, forward.MuxOptions{Windows: true, Origins: true})
 	return func() (net.Conn, error) { return mux.Open() }, near
 }
 

@@ -194,7 +194,6 @@ func (f *forwarder) answer(e *batchEntry, write func()) {
 	s.info.SetLastCommand(e.cmd)
 	write()
 	failed := s.countError(from)
-	s.audit.reportForwarded(e, s.out.Bytes()[from:])
 	if e.quiet {
 		s.out.Truncate(from)
 	}

@@ -123,6 +123,9 @@ func (f *forwarder) header(l *forward.Link, end int) forward.Request {
 	s := f.s
 	r := forward.Request{Proto: s.out.Proto(), Last: f.writePosFor(end), DB: s.call.DB, Rights: s.identity.login.Load().Rights()}
 	r.Effects = f.anyEffects(end)
+	if s.batch.find(end, s.audit.mayReport) < end {
+		r.Origin = s.audit.client()
+	}
 	r.Commands = f.requestCommandCount(end)
 	if l.Version >= forward.VersionOutcomes && f.savesReplies(end) {
 		r.Number, r.Stamp = l.NextRequestNumber(), s.srv.opts.Backend.Committed()

@@ -196,6 +196,7 @@ func (h *linkHandler) loadClientState(r forward.Request) {
 	s := h.s
 	s.setProto(r.Proto)
 	s.writeBlock, s.lastWrite, s.call.DB = nil, r.Last, r.DB
+	s.audit.origin = r.Origin
 	s.router.holdExpired = false
 	s.memory.room = answerRoom{}
 	if r.Effects && h.channel.HasWindow() {

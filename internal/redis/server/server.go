@@ -261,6 +261,7 @@ func (s *Server) startSession(nc net.Conn, auth, asActive bool) {
 	client := &session.info
 	client.Unix = nc.RemoteAddr().Network() == "unix"
 	client.SetSocket(nc)
+	session.audit.origin.Addr = addr
 	if client.Unix {
 		session.audit.socket = nc
 	}

@@ -49,7 +49,7 @@ func newSimulatedPairWith(t *testing.T, o pairOptions) *simulatedPair {
 	near, far := simulatedPipe(simulatedLatency)
 	t.Cleanup(near.Break)
 	p.link = near
-	p.mux = forward.NewMux(near, forward.MuxOptions{Windows: !o.noWindows, Memory: o.standby})
+	p.mux = forward.NewMux(near, forward.MuxOptions{Windows: !o.noWindows, Origins: !o.noWindows, Memory: o.standby})
 	p.active = newUnlistenedServer(t, Options{Backend: p.state, Reshard: p, Memory: o.active})
 	p.standby = newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p, Memory: o.standby})
 	go func() { // the clients notice any error
