@@ -128,10 +128,18 @@ func handleInstall(mux *http.ServeMux, group string, get func() *sealing.Service
 		}
 		return nil, absent
 	}
+	// A restore replaces the group's journal, so the entry goes to the one that is open at its end.
+	audit := func(who admin.Caller, _, request string) func(error) {
+		return func(err error) {
+			if service := get(); service != nil {
+				service.Audit(who, "restored/install", request, err)
+			}
+		}
+	}
 	mux.Handle(admin.GroupPrefix+group+admin.PrepareRestored.Path,
 		admin.PrepareRestored.ResultHandler(admin.Options{Logger: log}, prepare))
 	mux.Handle(admin.GroupPrefix+group+admin.InstallRestored.Path,
-		admin.InstallRestored.ResultHandler(admin.Options{Logger: log}, install))
+		admin.InstallRestored.ResultHandler(admin.Options{Audit: audit, Logger: log}, install))
 }
 
 // bindToRestores lets restores close the node of o, and tells it about earlier ones.

@@ -232,6 +232,7 @@ var (
 	// prepared in its data directory. It returns once that copy is active.
 	InstallRestored = Op[InstallRequest, Branch]{
 		Path: "/v1/restored/install", Field: "branch", Detached: true,
+		ReadOnly: func(r InstallRequest) bool { return r.Plan },
 	}
 	// PrepareRestored gives the future standbys the state of that copy. The group serves meanwhile.
 	PrepareRestored = Op[PrepareRequest, []PreparedStandby]{

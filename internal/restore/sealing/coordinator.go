@@ -52,6 +52,13 @@ func (s *Service) Install(ctx context.Context, req admin.InstallRequest) (b admi
 	return whileBusy(ctx, func() (admin.Branch, error) { return a.preview(ctx) })
 }
 
+// Audit records a request and its result in the group's journal, if the group is open.
+func (s *Service) Audit(who admin.Caller, verb, request string, result error) {
+	if g := s.open.Load(); g != nil {
+		g.API.Audit(who, verb, request)(result)
+	}
+}
+
 // awaitHistory waits until a committed copy is open, and in a shard until it is active.
 func (s *Service) awaitHistory(ctx context.Context, history string) error {
 	ctx, cancel := context.WithTimeout(ctx, installTimeout)
