@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
@@ -67,7 +68,7 @@ Use --dir to read the files of a stopped node. The exit code is 0, 1 if the node
 		},
 	}
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep showing new events until interrupted")
-	cmd.Flags().IntVar(&limit, "limit", 100, "the newest `n` events; 0: all that the node has")
+	cmd.Flags().IntVar(&limit, "limit", 100, "the newest `n` events; commands displace at most half; 0: all")
 	cmd.Flags().StringSliceVar(&kinds, "kind", nil, "only events of these `kinds`, which docs/reference/events.md lists")
 	cmd.Flags().StringVar(&dir, "dir", "", "read the journal from this `directory` (DATA/events) instead of a running node")
 	return cmd
@@ -95,15 +96,13 @@ func collectEvents(ctx context.Context, c *admin.Client, q admin.EventsRequest) 
 	return all, err
 }
 
-// newestEvents returns the last limit events of the given kinds, or of any kind if kinds is empty.
+// newestEvents applies [events.Newest] to the events of the given kinds, or to all if kinds is
+// empty.
 func newestEvents(all []events.Event, limit int, kinds []string) []events.Event {
 	if len(kinds) > 0 {
 		all = slices.DeleteFunc(all, func(e events.Event) bool { return !slices.Contains(kinds, string(e.Kind)) })
 	}
-	if limit > 0 && len(all) > limit {
-		all = all[len(all)-limit:]
-	}
-	return all
+	return events.Newest(all, limit)
 }
 
 func eachEvent(all []events.Event, show func(events.Event) error) error {
@@ -138,7 +137,7 @@ func attrsText(attrs map[string]any) string {
 		if f, ok := attrs[name].(float64); ok && f == float64(int64(f)) {
 			v = fmt.Sprintf("%.0f", f)
 		}
-		if v == "" || strings.ContainsAny(v, " \t\n\"=") {
+		if v == "" || strings.ContainsAny(v, " \"=") || strings.ContainsFunc(v, unicode.IsControl) {
 			v = strconv.Quote(v)
 		}
 		fmt.Fprintf(&b, "  %s=%s", name, v)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -194,7 +193,7 @@ func (l *Log) addRecent(e Event) {
 }
 
 // Since returns the in-memory events after seq, oldest first, and a channel that is closed when
-// more arrive. If limit is not 0, it returns only the newest limit events. The caller must not
+// more arrive. If limit is not 0, it returns only those that [Newest] selects. The caller must not
 // modify them.
 func (l *Log) Since(seq uint64, limit int) ([]Event, <-chan struct{}) {
 	if l == nil {
@@ -203,25 +202,39 @@ func (l *Log) Since(seq uint64, limit int) ([]Event, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []Event
-	var left [journalCount]int
-	for i, some := range l.mu.recent {
-		left[i] = len(some)
-	}
-	for limit == 0 || len(out) < limit {
-		newest := -1 // index of the journal with the newer event
-		for i, n := range left {
-			if n > 0 && l.mu.recent[i][n-1].Seq > seq && (newest < 0 || l.mu.recent[i][n-1].Seq > l.mu.recent[newest][left[newest]-1].Seq) {
-				newest = i
-			}
+	for _, some := range l.mu.recent {
+		first := len(some)
+		for first > 0 && some[first-1].Seq > seq && (limit == 0 || len(some)-first < limit) {
+			first--
 		}
-		if newest < 0 {
-			break
-		}
-		left[newest]--
-		out = append(out, l.mu.recent[newest][left[newest]])
+		out = append(out, some[first:]...)
 	}
-	slices.Reverse(out)
-	return out, l.mu.changed
+	return Newest(sortAndDedup(out), limit), l.mu.changed
+}
+
+// Newest returns the last limit events of all, which it may overwrite. Limit 0 means no limit.
+// Events of the kind [Command] displace others from only half of the result, because clients can
+// cause many.
+func Newest(all []Event, limit int) []Event {
+	if limit == 0 || len(all) <= limit {
+		return all
+	}
+	commands := 0
+	for _, e := range all {
+		if e.Kind == Command {
+			commands++
+		}
+	}
+	excess := min(len(all)-limit, commands-(limit+1)/2)
+	kept := all[:0]
+	for _, e := range all {
+		if e.Kind == Command && excess > 0 {
+			excess--
+		} else {
+			kept = append(kept, e)
+		}
+	}
+	return kept[len(kept)-limit:]
 }
 
 // LastSeq is the number of the newest event, 0 if there is none.

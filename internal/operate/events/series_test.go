@@ -3,6 +3,7 @@ package events
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -88,5 +89,35 @@ func TestCommandsDisplaceNoOtherEvent(t *testing.T) {
 	})
 	if stored[0].Kind != Role || stored[1].Kind != Audit || stored[2].Seq == 3 {
 		t.Errorf("only the oldest commands must be gone from the files: %v", stored[:3])
+	}
+}
+
+func TestCommandsDisplaceOthersFromHalfOfALimit(t *testing.T) {
+	for _, c := range []struct {
+		kinds string // c is a command
+		limit int
+		want  []uint64
+	}{
+		{"rrrccccc", 4, []uint64{2, 3, 7, 8}},
+		{"rccccc", 4, []uint64{1, 4, 5, 6}},
+		{"cccrrrr", 4, []uint64{4, 5, 6, 7}},
+		{"ccc", 2, []uint64{2, 3}},
+		{"rcc", 1, []uint64{3}},
+	} {
+		l, err := Open(Options{FS: vfs.NewMem(), Dir: "."})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, kind := range c.kinds {
+			l.Record(map[rune]Kind{'r': Role, 'c': Command}[kind], "event")
+		}
+		var got []uint64
+		all, _ := l.Since(0, c.limit)
+		for _, e := range all {
+			got = append(got, e.Seq)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%d of %s: got %d, want %d", c.limit, c.kinds, got, c.want)
+		}
 	}
 }
