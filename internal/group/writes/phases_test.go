@@ -30,15 +30,16 @@ func TestPhases(t *testing.T) {
 		want["apply"] = (16 + 16) * time.Millisecond
 		p.DropInflight() // the third frame's epoch ended
 		p.ObserveApplied(30)
-		if s := p.Stats()[phaseReply]; s.P50 != 0 || s.P99 != 0 {
-			t.Errorf("nothing was answered, in %v and %v", s.P50, s.P99)
+		if n := p.Stats()[phaseReply].Buckets.Total(); n != 0 {
+			t.Errorf("nothing was answered, but %v replies are counted", n)
 		}
 		for _, s := range p.Stats() {
 			if s.Sum.Round(time.Microsecond) != want[s.Name] {
 				t.Errorf("%s took %v, want %v", s.Name, s.Sum, want[s.Name])
 			}
 		}
-		if s := p.Stats()[phaseEncode]; s.P50 < time.Millisecond || s.P99 > 4*time.Millisecond || s.Count != 3 {
+		s := p.Stats()[phaseEncode].Buckets
+		if s.Quantile(0.5) < time.Millisecond || s.Quantile(0.99) > 4*time.Millisecond || s.Total() != 3 {
 			t.Errorf("median and 99th percentile of three times 2 ms: %+v", s)
 		}
 	})
