@@ -53,7 +53,7 @@ func TestHandshake(t *testing.T) {
 		{name: "good", change: func(a, b *MeshOptions) {}},
 		{name: "newer dialer", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = ProtocolVersion+1, 1 }},
 		{name: "version", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = 99, 99 }, code: RefuseVersion, words: "versions 99 to 99"},
-		{name: "version of acceptor", change: func(a, b *MeshOptions) { b.Version, b.MinVersion = 99, 99 }, code: RefuseVersion, words: "versions 2 to 8, but node b speaks 99 to 99"},
+		{name: "version of acceptor", change: func(a, b *MeshOptions) { b.Version, b.MinVersion = 99, 99 }, code: RefuseVersion, words: "versions 2 to 9, but node b speaks 99 to 99"},
 		{name: "cluster", change: func(a, b *MeshOptions) { a.Cluster = "other" }, code: RefuseCluster, words: `"other"`},
 		{name: "not a peer", change: func(a, b *MeshOptions) { b.Peers = nil }, code: RefuseNode, words: "not in the peer list"},
 		{name: "own name", change: func(a, b *MeshOptions) { a.Node, a.Peers = "b", []Peer{{Name: "c"}} }, code: RefuseNode, words: "both nodes are named b"},
