@@ -44,9 +44,12 @@ func (s *step) listDataDir(dir string) error {
 		case !isBeside:
 		case strings.HasPrefix(suffix, datadir.AsidePrefix):
 			s.addCopy(path, "the data that a restore has replaced")
-		case suffix == "old":
-			s.addCopy(path, "a former data directory")
-		case s.hasData(path): // another node may be using it
+		case !s.hasData(path):
+		case suffix == "old": // only its name says that no node is using it
+			what := describeCopy(s.o.Node, path, "probably a former data directory")
+			s.out.Remains = append(s.out.Remains,
+				s.untilNextPurge(what, "once you have made sure that no node uses it, and deleted it"))
+		default:
 			s.addUnexamined(path)
 		}
 	}

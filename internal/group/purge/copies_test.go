@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// R38: only a directory that no node can be using gets a command that deletes it.
+// R38: a directory that a node may be using is named, but gets no command that deletes it.
 func TestDirectoriesBesideTheData(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, dir := range []string{"data", "data.old", "data.2", "data-2"} {
@@ -24,7 +25,8 @@ func TestDirectoriesBesideTheData(t *testing.T) {
 	if err := s.listDataDir("data"); err != nil {
 		t.Fatal(err)
 	}
-	if left := s.out.Remains; len(left) != 1 || filepath.Base(left[0].Command[2]) != "data.old" {
+	left := s.out.Remains
+	if len(left) != 1 || !strings.HasPrefix(left[0].What, "data.old ") || left[0].Command[0] == "rm" {
 		t.Errorf("remains: %+v", left)
 	}
 	if got := fmt.Sprint(s.out.Notes); got != "[data.2 on a is not examined]" {
