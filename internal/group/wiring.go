@@ -291,6 +291,7 @@ func (g *builder) newPurge() *purge.Service {
 		},
 		Working: g.jobs.Working,
 		Salvage: g.Salvage,
+		Compare: g.verifier.Compare,
 	})
 }
 

@@ -265,25 +265,46 @@ func TestPurgeOfLaggedShippingStandby(t *testing.T) {
 	})
 }
 
-// R38: while a copy is in doubt, the log and the older backups may have the only right data.
-func TestPurgeIsRefusedWhileCopiesDiffer(t *testing.T) {
+// R38: beside a wrong copy, the log, checkpoints and backups may have the only right data.
+func TestPurgeGivesUpNothingIfCopiesDiffer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := runningPair(t, nil)
+		dir := t.TempDir()
+		c := runningPair(t, func(_ string, o *Options) { o.Archive.URL = "file://" + dir })
+		c.nodes["a"].mustSet("balance")
+		c.nodes["a"].backup(t)
 		c.deleteSecret()
-		a := c.nodes["a"]
-		for _, at := range []string{"b: checking", ""} { // during a purge, and before the next
-			_, err := admin.Purge.Run(t.Context(), a.api(), forcedPurge, func(e admin.Event) {
-				if strings.HasPrefix(e.Message, at) {
-					a.group.Alarms.Raise(verify.AlarmDiffers, "test")
-				}
-			})
-			if admin.CodeOf(err) != admin.CodeRefused || a.logStart().LSN != 0 {
-				t.Fatalf("raised at %q: %v, and the log begins at %v", at, err, a.logStart())
+		c.stop("b")
+		c.tamperRow("b", "\x01balance", "\x00\x00planted")
+		c.start("b")
+		c.waitSettled("a")
+		a, b := c.nodes["a"], c.nodes["b"]
+		requireNoError(t, b.group.Hold.Begin("test"))
+		first := c.purge(forcedPurge, "", "no new backup until the copy on b has been compared")
+		requireNoError(t, b.group.Hold.Release())
+		undo := b.group.Store.Ring.List()[0].ID
+		for _, req := range []admin.PurgeRequest{resumed(first), forcedPurge} {
+			_, err := admin.Purge.Run(t.Context(), a.api(), req, ignore)
+			if admin.CodeOf(err) != admin.CodeRefused || !strings.Contains(err.Error(), "differ") {
+				t.Fatalf("%+v: %v", req, err)
 			}
+			if a.alarm(verify.AlarmDiffers) == "" {
+				t.Error("no alarm")
+			}
+			a.group.Alarms.Clear(verify.AlarmDiffers) // as a restart does
+			b.group.Alarms.Clear(verify.AlarmDiffers)
 		}
-		_, err := a.compareDigests(t.Context())
+		backups, err := c.openArchive(t, dir, "").Backups(t.Context())
 		requireNoError(t, err)
-		c.purge(forcedPurge, "ab", "^$")
+		if len(backups) != 1 || a.logStart().LSN != 0 || b.group.Store.Ring.List()[0].ID != undo {
+			t.Errorf("%d backups, and the log begins at %v", len(backups), a.logStart())
+		}
+		_, err = a.verify(t, admin.VerifyRequest{RepairFrom: "a"})
+		requireNoError(t, err)
+		c.waitSettled("a")
+		r, err := admin.Purge.Run(t.Context(), a.api(), forcedPurge, ignore)
+		if err != nil || len(r.Purged) != 2 {
+			t.Errorf("after the repair: %+v, %v", r, err)
+		}
 	})
 }
 
@@ -300,7 +321,7 @@ func TestPurgeCanBeInterrupted(t *testing.T) {
 				}
 			})
 		}
-		for _, at := range []string{"finishing", "b: compacting", "b: checking", "a: compacting", "a: checking"} {
+		for _, at := range []string{"finishing", "b: compacting", "a: compacting", "comparing", "b: checking", "a: checking"} {
 			ctx, cancel := context.WithCancel(t.Context())
 			if _, err := purgeWith(ctx, at, cancel); err == nil {
 				t.Errorf("canceled at %q, but no error", at)

@@ -26,6 +26,8 @@ type progress struct {
 	state  weak.Pointer[kv.Store] // the one that was rewritten
 	erased wal.LSN                // what it had applied before that
 	saved  time.Time              // when it began to rewrite the files of Redis; zero if it has not
+
+	checkpointed bool // it has dropped the checkpoints from before the rewrite
 }
 
 // step is one call of [admin.PurgeMember].
@@ -51,6 +53,8 @@ func (s *Service) runStep(
 		err = st.exclusively(ctx, st.cut)
 	case admin.PurgeRewrite:
 		err = st.exclusively(ctx, st.rewrite)
+	case admin.PurgeCheckpoint:
+		err = st.exclusively(ctx, st.replaceCheckpoints)
 	case admin.PurgeBackUp:
 		err = st.exclusively(ctx, st.backUp)
 	case admin.PurgeTrim:
@@ -131,9 +135,9 @@ func awaitPosition(ctx context.Context, position func() wal.Position, lsn wal.LS
 	return err
 }
 
-// onlyTrimIsLeft reports whether an earlier run has cut and rewritten for the same target. Doing
-// that again would end the undo points since then.
-func (s *step) onlyTrimIsLeft(ctx context.Context) bool {
+// isRewritten reports whether an earlier run has cut and rewritten for the same target. Doing that
+// again would end the undo points since then.
+func (s *step) isRewritten(ctx context.Context) bool {
 	m, log := &s.member, s.o.Store.Log
 	followsCut := func(segment wal.SegmentInfo) bool { return segment.First == m.cut+1 }
 	stillCut := log.Start().LSN >= m.cut || slices.ContainsFunc(log.Segments(), followsCut)
@@ -141,7 +145,7 @@ func (s *step) onlyTrimIsLeft(ctx context.Context) bool {
 }
 
 func (s *step) cut(ctx context.Context) error {
-	if s.onlyTrimIsLeft(ctx) {
+	if s.isRewritten(ctx) {
 		s.out.LSN = s.member.cut
 		return nil
 	}
@@ -162,7 +166,7 @@ func (s *step) cut(ctx context.Context) error {
 const compactionStep = 1 << 30
 
 func (s *step) rewrite(ctx context.Context) error {
-	if s.onlyTrimIsLeft(ctx) {
+	if s.isRewritten(ctx) {
 		return nil
 	}
 	state := s.o.Store.State
@@ -171,19 +175,30 @@ func (s *step) rewrite(ctx context.Context) error {
 			return err
 		}
 	}
-	err := state.Use(ctx, func(ctx context.Context, st *kv.Store) error {
+	return explainReader(state.Use(ctx, func(ctx context.Context, st *kv.Store) error {
 		erased := st.Applied().LSN
 		s.say("compacting the state", 0)
 		if err := st.Erase(ctx, s.eraseOptions()); err != nil {
 			return err
 		}
-		s.say("checking a new checkpoint", 0)
-		if err := s.o.Store.ReplaceCheckpoints(ctx, readerPatience); err != nil {
-			return err
-		}
-		s.member.state, s.member.erased = weak.Make(st), erased
+		s.member.state, s.member.erased, s.member.checkpointed = weak.Make(st), erased, false
 		return nil
-	})
+	}))
+}
+
+// replaceCheckpoints drops the checkpoints from before the rewrite.
+func (s *step) replaceCheckpoints(ctx context.Context) error {
+	return explainReader(s.useRewritten(ctx, func(ctx context.Context) (err error) {
+		if !s.member.checkpointed {
+			s.say("checking a new checkpoint", 0)
+			err = s.o.Store.ReplaceCheckpoints(ctx, readerPatience)
+			s.member.checkpointed = err == nil
+		}
+		return err
+	}))
+}
+
+func explainReader(err error) error {
 	if errors.Is(err, kv.ErrOldReader) || errors.Is(err, store.ErrCheckpointInUse) {
 		return fmt.Errorf("%w; a backup, export, verify, restore or slow client has to end first", err)
 	}
@@ -213,14 +228,18 @@ func (s *step) eraseOptions() kv.EraseOptions {
 	}
 }
 
-// checkRewritten returns an error unless the present state is the one that was rewritten.
-func (s *step) checkRewritten(ctx context.Context) error {
-	return s.o.Store.State.Use(ctx, func(_ context.Context, st *kv.Store) error {
+// useRewritten calls fn if the present state is the one that was rewritten.
+func (s *step) useRewritten(ctx context.Context, fn func(context.Context) error) error {
+	return s.o.Store.State.Use(ctx, func(ctx context.Context, st *kv.Store) error {
 		if s.member.state.Value() != st {
 			return errStartedOver
 		}
-		return nil
+		return fn(ctx)
 	})
+}
+
+func (s *step) checkRewritten(ctx context.Context) error {
+	return s.useRewritten(ctx, func(context.Context) error { return nil })
 }
 
 // trim keeps the records that the state had not applied when it was rewritten.

@@ -3,12 +3,12 @@ package purge
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"repld/internal/group/verify"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/wal"
@@ -26,9 +26,8 @@ func (r *run) plan(ctx context.Context, resume string) (err error) {
 	}
 	if !r.o.Shipping() {
 		r.epoch = r.o.Store.State.Applied().Epoch
-	} else if err := r.o.Shipped(ctx); err != nil {
-		return admin.RefusedErrorf("this node may lack the deletions of its source, because log shipping "+
-			"fails: %v; see replctl status", err)
+	} else if err := r.awaitSource(ctx); err != nil {
+		return err
 	}
 	r.out.LSN = cmp.Or(r.scope.target, r.lastKnown())
 	r.out.Costs = r.commonCosts(ctx, status)
@@ -45,6 +44,8 @@ func (r *run) plan(ctx context.Context, resume string) (err error) {
 		answer, err := r.call(ctx, n.Node, admin.PurgeInspect, 0)
 		if admin.ReasonOf(err) == admin.ReasonUnknownPath {
 			return admin.RefusedErrorf("node %s runs an older version without this command: upgrade it", n.Node)
+		} else if errors.Is(err, errActiveChanged) {
+			return fmt.Errorf("%w; run it again", err)
 		} else if err != nil {
 			return fmt.Errorf("node %s: %w", n.Node, err)
 		}
@@ -58,17 +59,24 @@ func (r *run) plan(ctx context.Context, resume string) (err error) {
 	return r.forecast(ctx, status, jobs)
 }
 
+// awaitSource waits until a log-shipping standby has what its source has archived.
+func (r *run) awaitSource(ctx context.Context) error {
+	r.say("waiting until log shipping has caught up with the archive")
+	if err := r.o.Shipped(ctx); err != nil {
+		return admin.RefusedErrorf("this node may lack the deletions of its source, because log shipping "+
+			"fails: %v; see replctl status", err)
+	}
+	return nil
+}
+
 // checkGroup refuses a purge while any log or backup may still be needed.
-func (r *run) checkGroup(c admin.ClusterStatus) error {
+func (r *run) checkGroup(c admin.ClusterStatus) (err error) {
 	if r.host.Resharding() {
 		return admin.RefusedErrorf("this cluster is part of a reshard (see replctl reshard status): " +
 			"purge the one that serves afterwards, and delete the other with its archive")
 	}
-	if doubt := verify.Doubt(c.Nodes); doubt != "" {
-		return admin.RefusedErrorf("%s, so only the log or a backup may have the right data: "+
-			"first run replctl verify, and follow its advice", doubt)
-	}
-	return nil
+	r.uncompared, err = judgeCopies(c, r.digests)
+	return err
 }
 
 // lastKnown returns the LSN of the last record that may have deleted a value so far.
@@ -89,8 +97,6 @@ func obstacle(c admin.ClusterStatus, n admin.NodeStatus) (why, when string) {
 	}
 	return "", ""
 }
-
-func isLagged(n admin.NodeStatus) bool { return n.ApplyDelay > 0 && n.Role != admin.RoleActive }
 
 func (r *run) addMember(n admin.NodeStatus, answer admin.PurgeStepResult) {
 	if n.Hold != nil {
@@ -115,8 +121,9 @@ func (r *run) forecast(ctx context.Context, c admin.ClusterStatus, jobs map[stri
 		r.remainLog("the log of all nodes", trimLimit(c, jobs, nil))
 	}
 	if len(archiveEnds(c)) > 0 {
-		r.out.Notes = slices.Insert(r.out.Notes, 0, "the archive keeps its earlier backups and log; "+
-			"the purge adds a backup, and prints their end date and the command that removes them")
+		r.out.Notes = slices.Insert(r.out.Notes, 0, "the archive keeps its earlier backups and log; once "+
+			"the copies have been found equal, the purge adds a backup, and prints the end date of the "+
+			"earlier ones and the command that removes them")
 	}
 	if r.scope.target != 0 {
 		return nil
@@ -139,6 +146,10 @@ func (r *run) commonCosts(ctx context.Context, c admin.ClusterStatus) []string {
 	}
 	if slices.ContainsFunc(c.Nodes, isLagged) {
 		undo += "; a lagged standby can still be promoted to a point within its delay"
+	}
+	if len(promptNodes(dataNodes(c))) < 2 || r.o.Shipping() {
+		rebuild += "; THE STATE IS NOT COMPARED with a second copy first, so a row that faulty hardware " +
+			"has changed under a valid checksum stays unnoticed"
 	}
 	return []string{
 		undo, rebuild,

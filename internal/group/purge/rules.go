@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"repld/internal/group/verify"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
 	"repld/wal"
@@ -82,6 +83,39 @@ func trimLimit(c admin.ClusterStatus, jobs map[string][]admin.LogNeed, unsound [
 		needs = append(needs, admin.LogNeed{After: end, By: "the archive"})
 	}
 	return slices.MinFunc(needs, func(a, b admin.LogNeed) int { return cmp.Compare(a.After, b.After) })
+}
+
+// judgeCopies decides what a purge may give up. Checksums do not show a wrong row, so any copy may
+// be wrong until it has been compared, and the right rows may then be only in the log, the
+// checkpoints and the backups. digests are those of this run, from one mark.
+//
+// If it returns an error, nothing may go. Otherwise, an uncompared node keeps its checkpoints and
+// log, and no backup is taken while there is one. Lagged standbys cannot be compared in time. They
+// are never backed up, and so do not count.
+func judgeCopies(c admin.ClusterStatus, digests []admin.NodeDigest) (uncompared []string, _ error) {
+	if doubt := cmp.Or(verify.Discrepancy(digests), verify.Doubt(c.Nodes)); doubt != "" {
+		return nil, admin.RefusedErrorf("%s, so only the log or a backup may have the right data: "+
+			"first run replctl verify, and follow its advice until it succeeds", doubt)
+	}
+	for _, node := range promptNodes(dataNodes(c)) {
+		answers := func(d admin.NodeDigest) bool { return d.Node == node && d.Error == "" }
+		if !slices.ContainsFunc(digests, answers) {
+			uncompared = append(uncompared, node)
+		}
+	}
+	return uncompared, nil
+}
+
+func isLagged(n admin.NodeStatus) bool { return n.ApplyDelay > 0 && n.Role != admin.RoleActive }
+
+// promptNodes returns the names of the nodes that are not lagged.
+func promptNodes(nodes []admin.NodeStatus) (names []string) {
+	for _, n := range nodes {
+		if !isLagged(n) {
+			names = append(names, n.Node)
+		}
+	}
+	return names
 }
 
 // objectGrace is how long the schedule keeps an object that no backup needs.

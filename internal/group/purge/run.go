@@ -18,14 +18,16 @@ import (
 // run is one purge, on the node that coordinates it.
 type run struct {
 	*Service
-	emit    func(admin.Event)
-	epoch   wal.Epoch
-	members []admin.NodeStatus // those that have completed all steps so far
-	known   []string           // the data nodes at the start
-	lastCut wal.LSN
-	unsound []string // the archives whose new backup has failed
-	scope   scope
-	out     admin.PurgeResult
+	emit       func(admin.Event)
+	epoch      wal.Epoch
+	members    []admin.NodeStatus // those that have completed all steps so far
+	known      []string           // the data nodes at the start
+	lastCut    wal.LSN
+	digests    []admin.NodeDigest
+	uncompared []string // see judgeCopies
+	unsound    []string // the archives whose new backup has failed
+	scope      scope
+	out        admin.PurgeResult
 }
 
 // purge serves [admin.Purge].
@@ -43,7 +45,10 @@ func (s *Service) purge(
 	if err := r.plan(ctx, req.Resume); err != nil || !req.Force {
 		return r.out, err
 	}
-	for _, step := range []func(context.Context) error{r.findTarget, r.cut, r.rewrite, r.backUp, r.trim} {
+	steps := []func(context.Context) error{
+		r.findTarget, r.cut, r.rewrite, r.compare, r.replaceCheckpoints, r.backUp, r.trim,
+	}
+	for _, step := range steps {
 		err := r.checkGroup(r.o.Status(ctx, false))
 		if err == nil {
 			err = step(ctx)
@@ -67,8 +72,10 @@ func (r *run) checkRole() error {
 	if r.o.Shipping() || (r.o.Active() && r.o.Store.Log.End().Epoch == r.epoch) {
 		return nil
 	}
-	return errors.New("the active has changed")
+	return errActiveChanged
 }
+
+var errActiveChanged = errors.New("the active has changed")
 
 func (r *run) call(
 	ctx context.Context, node string, step admin.PurgeStep, upTo wal.LSN,
@@ -136,6 +143,33 @@ func (r *run) rewrite(ctx context.Context) error {
 	return nil
 }
 
+// compare follows the rewrite, so that it also finds the rows which that has damaged. Nothing has
+// been given up so far.
+func (r *run) compare(ctx context.Context) (err error) {
+	nodes := promptNodes(r.members)
+	if r.o.Shipping() || nodes == nil { // only an active can append a mark
+		return nil
+	}
+	r.say("comparing the copies")
+	r.digests, err = r.o.Compare(ctx, nodes, func(e admin.Event) {
+		if e.Percent > 0 {
+			r.emit(admin.Event{Message: "comparing the copies", Percent: e.Percent})
+		}
+	})
+	return err
+}
+
+func (r *run) replaceCheckpoints(ctx context.Context) error {
+	r.eachMember(func(n admin.NodeStatus) error {
+		if slices.Contains(r.uncompared, n.Node) && !r.o.Shipping() {
+			return errors.New("its copy could not be compared; see replctl verify")
+		}
+		_, err := r.call(ctx, n.Node, admin.PurgeCheckpoint, 0)
+		return err
+	})
+	return nil
+}
+
 // backUp gives each archive a backup without the deleted values.
 func (r *run) backUp(ctx context.Context) error {
 	status := r.awaitConsumers(ctx)
@@ -143,7 +177,9 @@ func (r *run) backUp(ctx context.Context) error {
 	for _, url := range slices.Sorted(maps.Keys(ends)) {
 		err := errors.New("no node that uses it has been purged")
 		var done admin.PurgeStepResult
-		if node := r.chooseForBackup(url); node != "" {
+		if r.uncompared != nil {
+			err = fmt.Errorf("it gets no new backup until the copy on %s has been compared", r.uncompared[0])
+		} else if node := r.chooseForBackup(url); node != "" {
 			done, err = r.call(ctx, node, admin.PurgeBackUp, ends[url])
 		}
 		if err != nil {

@@ -40,6 +40,8 @@ type Options struct {
 	Now      func() time.Time // the agreed time
 	// Shipped waits until such a standby has the log that its source has archived.
 	Shipped func(context.Context) error
+	// Compare returns the digests of nodes at one position. This node is the active.
+	Compare func(ctx context.Context, nodes []string, emit func(admin.Event)) ([]admin.NodeDigest, error)
 	// History returns a text that changes when committed records of the group are given up.
 	History func() string
 	// Working reports whether a background job has a lasting backlog, and works it off.

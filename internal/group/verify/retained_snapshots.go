@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"repld/internal/kv"
@@ -33,11 +34,11 @@ const (
 var errSnapshotReleased = errors.New("the snapshot for this verification has been released")
 
 // retainSnapshot takes ownership of the mark's snapshot. It closes the snapshot if the state has
-// been replaced.
+// been replaced, or no one will locate differences.
 func (d *Digests) retainSnapshot(m queuedMark, r kv.RangeDigests) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if m.installs != d.mu.installs {
+	if m.installs != d.mu.installs || strings.HasPrefix(m.ID, comparePrefix) {
 		_ = m.Snapshot.Close() // nothing is read from it any more
 		return
 	}

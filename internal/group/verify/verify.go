@@ -125,22 +125,55 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 	if active == "" {
 		return admin.VerifyResult{}, &admin.Error{Code: admin.CodeNoActive, Message: "cannot verify: there is no active node; see replctl status"}
 	}
-	began := time.Now()
-	id := fmt.Sprintf("verify/%s/%d/%d", v.o.Node, began.UnixNano(), v.marks.Add(1))
-	if req.BytesPerSec > 0 {
-		id += fmt.Sprintf("%s%d", rateSeparator, req.BytesPerSec)
+	began, id := time.Now(), v.newMarkID(verifyPrefix, req.BytesPerSec)
+	watched, done := context.WithCancel(ctx)
+	var keeping sync.WaitGroup
+	keeping.Go(func() { v.keepSnapshotsAlive(watched, id) })
+	defer keeping.Wait()
+	defer done()
+	results, err := v.collectDigests(ctx, active, id, v.nodes(), req.WaitSeconds, emit)
+	if err != nil {
+		return admin.VerifyResult{}, err
 	}
+	out := compareDigests(results, active)
+	trusted := ""
+	if req.AgainstMajority {
+		trusted = req.RepairFrom
+	}
+	out.Wrong = wrongCopies(results, trusted)
+	if len(mismatchedNodes(out)) > 0 {
+		out.Notes = append(out.Notes, describeVerdict(out.Wrong))
+	}
+	v.bisect(ctx, id, req.Keys, &out)
+	v.broadcastResult(ctx, summarize(out, v.o.Node, automatic, began))
+	return out, nil
+}
+
+// newMarkID returns a unique ID, which carries the read rate unless that is 0.
+func (v *Verifier) newMarkID(prefix string, rate int64) string {
+	id := fmt.Sprintf("%s%s/%d/%d", prefix, v.o.Node, time.Now().UnixNano(), v.marks.Add(1))
+	if rate > 0 {
+		id += fmt.Sprintf("%s%d", rateSeparator, rate)
+	}
+	return id
+}
+
+// collectDigests has the active append a mark, and returns the digest of each node at that mark.
+func (v *Verifier) collectDigests(
+	ctx context.Context, active, id string, nodes []string, wait float64, emit func(admin.Event),
+) ([]admin.NodeDigest, error) {
+	began := time.Now()
 	at, err := v.requestMark(ctx, active, id)
 	if err != nil {
-		return admin.VerifyResult{}, fmt.Errorf("append digest mark on %s: %w", active, err)
+		return nil, fmt.Errorf("append digest mark on %s: %w", active, err)
 	}
 	emit(admin.Event{Message: fmt.Sprintf("verification marker at lsn %d written by %s; each node computes a digest of its state at that position", at, active)})
 	var mu sync.Mutex
-	results := make([]admin.NodeDigest, len(v.nodes()))
-	waiting := slices.Clone(v.nodes())
+	results := make([]admin.NodeDigest, len(nodes))
+	waiting := slices.Clone(nodes)
 	var lagged []string
 	var all sync.WaitGroup
-	for i, node := range v.nodes() {
+	for i, node := range nodes {
 		all.Go(func() {
 			if delay, held := v.replayOf(ctx, node); delay > 0 && !held && node != active {
 				mu.Lock()
@@ -149,7 +182,7 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 					"in %v; --wait limits the wait", node, delay)})
 				mu.Unlock()
 			}
-			d := v.nodeDigest(ctx, node, id, req.WaitSeconds)
+			d := v.nodeDigest(ctx, node, id, wait)
 			mu.Lock()
 			defer mu.Unlock()
 			results[i] = d
@@ -163,9 +196,8 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 		})
 	}
 	watched, done := context.WithCancel(ctx)
-	var keeping sync.WaitGroup
-	keeping.Go(func() { v.keepSnapshotsAlive(watched, id) })
-	keeping.Go(func() {
+	var reporting sync.WaitGroup
+	reporting.Go(func() {
 		runPeriodically(watched, progressInterval, func() {
 			mu.Lock()
 			defer mu.Unlock()
@@ -178,20 +210,9 @@ func (v *Verifier) verifyOnce(ctx context.Context, req admin.VerifyRequest, auto
 		})
 	})
 	all.Wait()
-	out := compareDigests(results, active)
-	trusted := ""
-	if req.AgainstMajority {
-		trusted = req.RepairFrom
-	}
-	out.Wrong = wrongCopies(results, trusted)
-	if len(mismatchedNodes(out)) > 0 {
-		out.Notes = append(out.Notes, describeVerdict(out.Wrong))
-	}
-	v.bisect(ctx, id, req.Keys, &out)
 	done()
-	keeping.Wait()
-	v.broadcastResult(ctx, summarize(out, v.o.Node, automatic, began))
-	return out, nil
+	reporting.Wait()
+	return results, nil
 }
 
 // interimVerdict compares the nodes that have answered if only lagged standbys have not, and

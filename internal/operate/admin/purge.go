@@ -49,11 +49,12 @@ type PurgeStep string
 
 // The steps, in their order.
 const (
-	PurgeInspect PurgeStep = "inspect" // changes nothing
-	PurgeCut     PurgeStep = "cut"
-	PurgeRewrite PurgeStep = "rewrite"
-	PurgeBackUp  PurgeStep = "back-up"
-	PurgeTrim    PurgeStep = "trim"
+	PurgeInspect    PurgeStep = "inspect" // changes nothing
+	PurgeCut        PurgeStep = "cut"
+	PurgeRewrite    PurgeStep = "rewrite"
+	PurgeCheckpoint PurgeStep = "checkpoint"
+	PurgeBackUp     PurgeStep = "back-up"
+	PurgeTrim       PurgeStep = "trim"
 )
 
 // PurgeStepRequest is sent by the node that coordinates a purge.
