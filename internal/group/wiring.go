@@ -292,6 +292,8 @@ func (g *builder) newPurge() *purge.Service {
 		Working: g.jobs.Working,
 		Salvage: g.Salvage,
 		Compare: g.verifier.Compare,
+
+		AbandonComparisons: g.digests.AbandonComparisons,
 	})
 }
 

@@ -121,19 +121,14 @@ func TestPurgeNamesWhatRemains(t *testing.T) {
 		c := startThreeNodes(t, nil)
 		c.deleteSecret()
 		c.stop("c")
-		first := c.purge(forcedPurge, "", "files of c: it does not answer.*log of b, which node c")
+		c.purge(admin.PurgeRequest{}, "", "files of c: it does not answer.*on c cannot be compared")
+		first := c.purge(forcedPurge, "", "files of c: it does not answer.*on c cannot be compared")
 		c.start("c")
 		c.waitSettled("a")
 		if c.nodes["c"].logStart().LSN != 0 {
 			t.Error("the standby has needed a snapshot")
 		}
-		a := c.nodes["a"]
-		undo := a.group.Store.Ring.List()[0]
-		a.mustSet("mistake")
 		c.purge(resumed(first), "abc", "^$")
-		if a.group.Store.Ring.List()[0].ID != undo.ID || a.logStart().LSN > undo.Position.LSN {
-			t.Error("the points since the first run have ended")
-		}
 	})
 	bubble.Run(t, "lagged and held standbys", func(t *testing.T) {
 		const delay = 5 * time.Second
@@ -144,14 +139,20 @@ func TestPurgeNamesWhatRemains(t *testing.T) {
 		})
 		c.deleteSecret()
 		requireNoError(t, c.nodes["b"].group.Hold.Begin("test"))
-		first := c.purge(forcedPurge, "a", "b: it is held.*lagged standby c")
-		if first.EndsByItself() || c.nodes["c"].applied().LSN >= first.LSN {
-			t.Errorf("the lagged standby is at %v: %+v", c.nodes["c"].applied(), first)
-		}
+		first := c.purge(forcedPurge, "", "b: it is held.*on b cannot be compared")
 		requireNoError(t, c.nodes["b"].group.Hold.Release())
+		second := c.purge(resumed(first), "ab", "lagged standby c")
+		if second.EndsByItself() || c.nodes["c"].applied().LSN >= second.LSN {
+			t.Errorf("the lagged standby is at %v: %+v", c.nodes["c"].applied(), second)
+		}
 		time.Sleep(delay + time.Second)
-		c.nodes["a"].mustSet("later")
-		c.purge(resumed(first), "abc", "^$")
+		a := c.nodes["a"]
+		undo := a.group.Store.Ring.List()[0]
+		a.mustSet("mistake")
+		c.purge(resumed(second), "abc", "^$")
+		if a.group.Store.Ring.List()[0].ID != undo.ID || a.logStart().LSN > undo.Position.LSN {
+			t.Error("the points since the second run have ended")
+		}
 	})
 	bubble.Run(t, "saved result", func(t *testing.T) {
 		c := newCluster(t, 0, nil, "a")
@@ -278,10 +279,10 @@ func TestPurgeGivesUpNothingIfCopiesDiffer(t *testing.T) {
 		c.start("b")
 		c.waitSettled("a")
 		a, b := c.nodes["a"], c.nodes["b"]
+		undo := a.group.Store.Ring.List()[0].ID
 		requireNoError(t, b.group.Hold.Begin("test"))
-		first := c.purge(forcedPurge, "", "no new backup until the copy on b has been compared")
+		first := c.purge(forcedPurge, "", "the copy on b cannot be compared")
 		requireNoError(t, b.group.Hold.Release())
-		undo := b.group.Store.Ring.List()[0].ID
 		for _, req := range []admin.PurgeRequest{resumed(first), forcedPurge} {
 			_, err := admin.Purge.Run(t.Context(), a.api(), req, ignore)
 			if admin.CodeOf(err) != admin.CodeRefused || !strings.Contains(err.Error(), "differ") {
@@ -295,7 +296,7 @@ func TestPurgeGivesUpNothingIfCopiesDiffer(t *testing.T) {
 		}
 		backups, err := c.openArchive(t, dir, "").Backups(t.Context())
 		requireNoError(t, err)
-		if len(backups) != 1 || a.logStart().LSN != 0 || b.group.Store.Ring.List()[0].ID != undo {
+		if len(backups) != 1 || a.logStart().LSN != 0 || a.group.Store.Ring.List()[0].ID != undo {
 			t.Errorf("%d backups, and the log begins at %v", len(backups), a.logStart())
 		}
 		_, err = a.verify(t, admin.VerifyRequest{RepairFrom: "a"})
@@ -304,6 +305,31 @@ func TestPurgeGivesUpNothingIfCopiesDiffer(t *testing.T) {
 		r, err := admin.Purge.Run(t.Context(), a.api(), forcedPurge, ignore)
 		if err != nil || len(r.Purged) != 2 {
 			t.Errorf("after the repair: %+v, %v", r, err)
+		}
+	})
+}
+
+func TestPurgeDoesNotAwaitAnAbandonedComparison(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := runningPair(t, func(_ string, o *Options) { o.Limits.DigestRate = 64 << 10 })
+		a := c.nodes["a"]
+		for i := range 20 {
+			a.mustPut(t, fmt.Sprint("key", i), strings.Repeat("v", 100<<10))
+		}
+		c.deleteSecret()
+		for range 2 {
+			ctx, cancel := context.WithCancel(t.Context())
+			_, err := admin.Purge.Run(ctx, a.api(), forcedPurge, func(e admin.Event) {
+				if strings.Contains(e.Message, "older reader") {
+					t.Error(e.Message)
+				}
+				if strings.Contains(e.Message, "still reading") {
+					cancel()
+				}
+			})
+			if cancel(); err == nil {
+				t.Fatal("the comparison was not interrupted")
+			}
 		}
 	})
 }
@@ -333,7 +359,7 @@ func TestPurgeCanBeInterrupted(t *testing.T) {
 			c.start("b")
 			c.nodes["a"].mustSet("replicated")
 		})
-		if err != nil || !slices.Equal(r.Purged, []string{"a"}) || r.EndsByItself() {
+		if err != nil || len(r.Purged) > 0 || r.EndsByItself() {
 			t.Errorf("after a restart of b: %+v, %v", r, err)
 		}
 		free.Store(0)

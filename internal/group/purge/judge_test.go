@@ -65,32 +65,31 @@ func observe(copies []modelCopy) (c admin.ClusterStatus, digests []admin.NodeDig
 // checkJudgment returns the property that the rule violates for these copies, or "".
 func checkJudgment(copies []modelCopy) string {
 	uncompared, err := judgeCopies(observe(copies))
+	givesUp := err == nil && uncompared == "" // all checkpoints, log and older backups
 	prompt := slices.DeleteFunc(slices.Clone(copies), func(m modelCopy) bool { return m.answer == isDelayed })
-	isRight := func(m modelCopy) bool { return m.rows == rightRows }
-	hasFault := func(m modelCopy) bool { return m.rows != rightRows || m.alarmed }
-	backsUp := err == nil && uncompared == nil
-	var dropping []modelCopy // their checkpoints and log
-	for i, m := range copies {
-		if err == nil && m.answer != isDelayed && !slices.Contains(uncompared, fmt.Sprint(i)) {
-			dropping = append(dropping, m)
-		}
-	}
 	has := slices.ContainsFunc[[]modelCopy]
+	hasFault := func(m modelCopy) bool { return m.rows != rightRows || m.alarmed }
+	isSilent := func(m modelCopy) bool { return m.answer != givesDigest }
 	switch {
-	case backsUp && has(prompt, isRight) && has(prompt, hasFault):
-		return "a wrong copy can replace the backups, although a right one exists"
-	case has(dropping, isRight) && has(dropping, hasFault):
-		return "a right and a wrong copy both lose what tells them apart"
-	case has(dropping, func(m modelCopy) bool { return m.answer != givesDigest || m.rows == inconsistentRows }):
-		return "a copy that is unchecked or inconsistent loses its log"
-	case err == nil && has(copies, func(m modelCopy) bool { return m.alarmed }):
+	case givesUp && has(prompt, func(m modelCopy) bool { return m.rows != prompt[0].rows }):
+		return "what tells a right copy from a wrong one is given up"
+	case givesUp && has(prompt, func(m modelCopy) bool { return m.rows == inconsistentRows }):
+		return "an inconsistent copy becomes the only one"
+	case givesUp && has(copies, func(m modelCopy) bool { return m.alarmed }):
 		return "an alarm is ignored"
 	case err != nil && !has(copies, hasFault):
 		return "a sound group is refused"
-	case err == nil && backsUp == has(prompt, func(m modelCopy) bool { return m.answer != givesDigest }):
-		return "the backup does not depend on having compared all copies"
+	case !givesUp && !has(copies, hasFault) && !has(prompt, isSilent):
+		return "a sound and complete group is not purged"
 	}
 	return ""
+}
+
+func TestLogShippingStandbyAwaitsNoComparison(t *testing.T) {
+	c := admin.ClusterStatus{ReportedBy: "z", Nodes: []admin.NodeStatus{{Node: "z", ShipSource: "shop"}}}
+	if uncompared, err := judgeCopies(c, nil); uncompared != "" || err != nil {
+		t.Errorf("%q, %v", uncompared, err)
+	}
 }
 
 // R38: the rule holds for every group of up to three data nodes.

@@ -219,6 +219,7 @@ func (s *step) eraseOptions() kv.EraseOptions {
 			}
 		},
 		RenewReaders: func(ctx context.Context) error {
+			s.o.AbandonComparisons()
 			if !s.host.Saves() {
 				return nil
 			}

@@ -45,7 +45,7 @@ func (r *run) plan(ctx context.Context, resume string) (err error) {
 		if admin.ReasonOf(err) == admin.ReasonUnknownPath {
 			return admin.RefusedErrorf("node %s runs an older version without this command: upgrade it", n.Node)
 		} else if errors.Is(err, errActiveChanged) {
-			return fmt.Errorf("%w; run it again", err)
+			return fmt.Errorf("%w; repeat the command", err)
 		} else if err != nil {
 			return fmt.Errorf("node %s: %w", n.Node, err)
 		}
@@ -117,13 +117,16 @@ func (r *run) forecast(ctx context.Context, c admin.ClusterStatus, jobs map[stri
 			r.remainLagged(n)
 		}
 	}
-	if len(jobs) < len(r.known) {
+	members := comparableNodes(c, r.members)
+	isMissing := func(node string) bool { return !slices.Contains(members, node) }
+	if all := comparableNodes(c, dataNodes(c)); slices.ContainsFunc(all, isMissing) {
+		r.remainUncompared(all[slices.IndexFunc(all, isMissing)])
+	} else if len(jobs) < len(r.known) {
 		r.remainLog("the log of all nodes", trimLimit(c, jobs, nil))
 	}
 	if len(archiveEnds(c)) > 0 {
-		r.out.Notes = slices.Insert(r.out.Notes, 0, "the archive keeps its earlier backups and log; once "+
-			"the copies have been found equal, the purge adds a backup, and prints the end date of the "+
-			"earlier ones and the command that removes them")
+		r.out.Notes = slices.Insert(r.out.Notes, 0, "the archive keeps its earlier backups and log; "+
+			"the purge adds a backup, and prints their end date and the command that removes them")
 	}
 	if r.scope.target != 0 {
 		return nil
@@ -147,12 +150,16 @@ func (r *run) commonCosts(ctx context.Context, c admin.ClusterStatus) []string {
 	if slices.ContainsFunc(c.Nodes, isLagged) {
 		undo += "; a lagged standby can still be promoted to a point within its delay"
 	}
-	if len(promptNodes(dataNodes(c))) < 2 || r.o.Shipping() {
-		rebuild += "; THE STATE IS NOT COMPARED with a second copy first, so a row that faulty hardware " +
-			"has changed under a valid checksum stays unnoticed"
+	wrong := "a row that faulty hardware has changed under a valid checksum can no longer be corrected " +
+		"from the log"
+	if len(comparableNodes(c, dataNodes(c))) < 2 {
+		wrong += ", and THE STATE IS NOT COMPARED with a second copy first"
+	} else {
+		wrong += " if all copies have it, as after seeding; the purge stops if two differ, but does not " +
+			"compare lagged standbys"
 	}
 	return []string{
-		undo, rebuild,
+		undo, rebuild, wrong,
 		fmt.Sprintf("positions of the change feed from before the purge end (now up to LSN %d), "+
 			"and their readers get TRIMMED", coordinatorOf(c).Applied.LSN),
 		"earlier receipts can no longer be checked, and replctl history loses its details",

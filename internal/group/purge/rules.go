@@ -89,29 +89,28 @@ func trimLimit(c admin.ClusterStatus, jobs map[string][]admin.LogNeed, unsound [
 // be wrong until it has been compared, and the right rows may then be only in the log, the
 // checkpoints and the backups. digests are those of this run, from one mark.
 //
-// If it returns an error, nothing may go. Otherwise, an uncompared node keeps its checkpoints and
-// log, and no backup is taken while there is one. Lagged standbys cannot be compared in time. They
-// are never backed up, and so do not count.
-func judgeCopies(c admin.ClusterStatus, digests []admin.NodeDigest) (uncompared []string, _ error) {
+// An error means that some copy is wrong. Otherwise, all nodes keep those three for as long as one
+// is uncompared. A lagged or log-shipping standby cannot reach a new mark, and does not count.
+func judgeCopies(c admin.ClusterStatus, digests []admin.NodeDigest) (uncompared string, _ error) {
 	if doubt := cmp.Or(verify.Discrepancy(digests), verify.Doubt(c.Nodes)); doubt != "" {
-		return nil, admin.RefusedErrorf("%s, so only the log or a backup may have the right data: "+
-			"first run replctl verify, and follow its advice until it succeeds", doubt)
+		return "", admin.RefusedErrorf("%s, so only the log or a backup may have the right data: "+
+			"first follow the advice of replctl verify until that succeeds", doubt)
 	}
-	for _, node := range promptNodes(dataNodes(c)) {
+	for _, node := range comparableNodes(c, dataNodes(c)) {
 		answers := func(d admin.NodeDigest) bool { return d.Node == node && d.Error == "" }
 		if !slices.ContainsFunc(digests, answers) {
-			uncompared = append(uncompared, node)
+			return node, nil
 		}
 	}
-	return uncompared, nil
+	return "", nil
 }
 
 func isLagged(n admin.NodeStatus) bool { return n.ApplyDelay > 0 && n.Role != admin.RoleActive }
 
-// promptNodes returns the names of the nodes that are not lagged.
-func promptNodes(nodes []admin.NodeStatus) (names []string) {
+// comparableNodes returns the names of those nodes that apply a new mark at once.
+func comparableNodes(c admin.ClusterStatus, nodes []admin.NodeStatus) (names []string) {
 	for _, n := range nodes {
-		if !isLagged(n) {
+		if !isLagged(n) && coordinatorOf(c).ShipSource == "" {
 			names = append(names, n.Node)
 		}
 	}

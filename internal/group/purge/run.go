@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"repld/internal/base/sleep"
@@ -23,9 +24,9 @@ type run struct {
 	members    []admin.NodeStatus // those that have completed all steps so far
 	known      []string           // the data nodes at the start
 	lastCut    wal.LSN
-	digests    []admin.NodeDigest
-	uncompared []string // see judgeCopies
-	unsound    []string // the archives whose new backup has failed
+	digests    []admin.NodeDigest // of the members
+	uncompared string             // see judgeCopies
+	unsound    []string           // the archives whose new backup has failed
 	scope      scope
 	out        admin.PurgeResult
 }
@@ -54,7 +55,7 @@ func (s *Service) purge(
 			err = step(ctx)
 		}
 		if err = cmp.Or(context.Cause(ctx), r.checkRole(), err); err != nil {
-			return r.out, fmt.Errorf("the purge is incomplete: %w; run it again", err)
+			return r.out, fmt.Errorf("the purge is incomplete: %w; repeat the purge", err)
 		}
 	}
 	r.offerResume()
@@ -104,7 +105,9 @@ func (r *run) eachMember(fn func(admin.NodeStatus) error) {
 	})
 }
 
+// leaveOut also forgets the node's digest, because its state may have been replaced.
 func (r *run) leaveOut(node, why, when string) {
+	r.digests = slices.DeleteFunc(r.digests, func(d admin.NodeDigest) bool { return d.Node == node })
 	r.remain(r.untilNextPurge("the files of "+node+": "+why, when))
 }
 
@@ -143,43 +146,48 @@ func (r *run) rewrite(ctx context.Context) error {
 	return nil
 }
 
-// compare follows the rewrite, so that it also finds the rows which that has damaged. Nothing has
-// been given up so far.
+// compare follows the rewrite, so that it also finds the rows which that has damaged.
 func (r *run) compare(ctx context.Context) (err error) {
-	nodes := promptNodes(r.members)
-	if r.o.Shipping() || nodes == nil { // only an active can append a mark
+	nodes := comparableNodes(r.o.Status(ctx, false), r.members)
+	if nodes == nil {
 		return nil
 	}
-	r.say("comparing the copies")
-	r.digests, err = r.o.Compare(ctx, nodes, func(e admin.Event) {
-		if e.Percent > 0 {
-			r.emit(admin.Event{Message: "comparing the copies", Percent: e.Percent})
+	if len(nodes) > 1 {
+		r.say("comparing the copies on %s", strings.Join(nodes, ", "))
+	}
+	r.digests, err = r.o.Compare(ctx, nodes, r.emit)
+	r.eachMember(func(n admin.NodeStatus) error {
+		for _, d := range r.digests {
+			if d.Node == n.Node && d.Error != "" {
+				return errors.New(d.Error)
+			}
 		}
+		return nil
 	})
 	return err
 }
 
 func (r *run) replaceCheckpoints(ctx context.Context) error {
-	r.eachMember(func(n admin.NodeStatus) error {
-		if slices.Contains(r.uncompared, n.Node) && !r.o.Shipping() {
-			return errors.New("its copy could not be compared; see replctl verify")
-		}
-		_, err := r.call(ctx, n.Node, admin.PurgeCheckpoint, 0)
-		return err
-	})
+	if r.uncompared == "" {
+		r.eachMember(func(n admin.NodeStatus) error {
+			_, err := r.call(ctx, n.Node, admin.PurgeCheckpoint, 0)
+			return err
+		})
+	}
 	return nil
 }
 
 // backUp gives each archive a backup without the deleted values.
 func (r *run) backUp(ctx context.Context) error {
+	if r.uncompared != "" {
+		return nil
+	}
 	status := r.awaitConsumers(ctx)
 	ends := archiveEnds(status)
 	for _, url := range slices.Sorted(maps.Keys(ends)) {
 		err := errors.New("no node that uses it has been purged")
 		var done admin.PurgeStepResult
-		if r.uncompared != nil {
-			err = fmt.Errorf("it gets no new backup until the copy on %s has been compared", r.uncompared[0])
-		} else if node := r.chooseForBackup(url); node != "" {
+		if node := r.chooseForBackup(url); node != "" {
 			done, err = r.call(ctx, node, admin.PurgeBackUp, ends[url])
 		}
 		if err != nil {
@@ -190,6 +198,9 @@ func (r *run) backUp(ctx context.Context) error {
 		for _, left := range done.Remains {
 			if !slices.ContainsFunc(dataNodes(status), usesAnother) {
 				left.Node = ""
+			}
+			if len(r.digests) < 2 && left.When == expireWhen {
+				left.When += ", and if you trust this state, which no second copy has confirmed"
 			}
 			r.remain(left)
 		}
@@ -248,11 +259,15 @@ func (r *run) awaitConsumers(ctx context.Context) admin.ClusterStatus {
 func (r *run) trim(ctx context.Context) error {
 	status, jobs := r.survey(ctx)
 	limit := trimLimit(status, jobs, r.unsound)
+	if r.uncompared != "" {
+		limit.After = 0 // the members only list their other copies
+		r.remainUncompared(r.uncompared)
+	}
 	r.eachMember(func(n admin.NodeStatus) error {
 		done, err := r.call(ctx, n.Node, admin.PurgeTrim, limit.After)
 		r.remain(done.Remains...)
 		switch {
-		case err != nil:
+		case err != nil || r.uncompared != "":
 		case done.LSN >= r.out.LSN && r.scope.target != 0:
 			r.out.Purged = append(r.out.Purged, n.Node)
 		case done.LSN >= r.out.LSN: // but its state has rows that are listed
@@ -277,6 +292,11 @@ func (r *run) trim(ctx context.Context) error {
 
 func (r *run) remainLog(log string, need admin.LogNeed) {
 	r.remain(r.untilNextPurge(log+", which "+need.By+" may need", "once that need has ended"))
+}
+
+func (r *run) remainUncompared(node string) {
+	r.remain(r.untilNextPurge("the checkpoints and log of all nodes, and any archive, because the copy on "+
+		node+" cannot be compared", "once that node takes part"))
 }
 
 func (r *run) remainLagged(n admin.NodeStatus) {

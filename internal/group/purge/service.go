@@ -42,6 +42,8 @@ type Options struct {
 	Shipped func(context.Context) error
 	// Compare returns the digests of nodes at one position. This node is the active.
 	Compare func(ctx context.Context, nodes []string, emit func(admin.Event)) ([]admin.NodeDigest, error)
+	// AbandonComparisons ends this node's part in the comparisons of earlier purges.
+	AbandonComparisons func()
 	// History returns a text that changes when committed records of the group are given up.
 	History func() string
 	// Working reports whether a background job has a lasting backlog, and works it off.

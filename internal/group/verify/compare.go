@@ -2,7 +2,7 @@ package verify
 
 import (
 	"context"
-	"slices"
+	"strings"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -14,30 +14,23 @@ const (
 	comparePrefix = "compare/" // no node keeps its snapshot after the digest
 )
 
+func isComparison(id string) bool { return strings.HasPrefix(id, comparePrefix) }
+
 // fullSpeed is a read rate that no disk reaches.
 const fullSpeed = 1 << 40
 
 // Compare returns the digests of some data nodes at a new mark, for which this node must be the
-// active. Unlike [Verifier.Verify], it does not give way to clients or locate differences, and it
-// records its result only if that has a [Discrepancy].
+// active. Unlike [Verifier.Verify], it does not give way to clients, locate differences or mark a
+// copy as wrong. It records its result only to raise the alarm for a [Discrepancy].
 func (v *Verifier) Compare(
 	ctx context.Context, nodes []string, emit func(admin.Event),
 ) ([]admin.NodeDigest, error) {
-	began := time.Now()
-	digests, err := v.collectDigests(ctx, v.o.Node, v.newMarkID(comparePrefix, fullSpeed), nodes, 0, emit)
-	if err != nil || Discrepancy(digests) == "" {
-		return digests, err
+	began, id := time.Now(), v.newMarkID(comparePrefix, fullSpeed)
+	digests, err := v.collectDigests(ctx, v.o.Node, id, nodes, 0, emit)
+	if Discrepancy(digests) != "" {
+		v.broadcastResult(ctx, summarize(compareDigests(digests, v.o.Node), v.o.Node, false, began))
 	}
-	all := slices.Clone(digests)
-	for _, node := range v.nodes() { // a majority is one of all data nodes
-		if !slices.Contains(nodes, node) {
-			all = append(all, admin.NodeDigest{Node: node, Error: "not compared"})
-		}
-	}
-	out := compareDigests(all, v.o.Node)
-	out.Wrong = wrongCopies(all, "")
-	v.broadcastResult(ctx, summarize(out, v.o.Node, false, began))
-	return digests, nil
+	return digests, err
 }
 
 // Discrepancy says how the digests at one mark show that some copy is wrong, or returns "". It

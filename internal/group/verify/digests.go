@@ -31,7 +31,9 @@ type Digests struct {
 	mu struct {
 		sync.Mutex
 		installs uint64             // number of calls to Cancel
+		abandons uint64             // number of calls to AbandonComparisons
 		stop     context.CancelFunc // cancels the latest digest
+		running  string             // the mark of the running digest
 		percent  float64            // of the running digest
 		order    []string
 		results  map[string]admin.NodeDigest
@@ -45,7 +47,7 @@ type Digests struct {
 // that it belongs to.
 type queuedMark struct {
 	kv.DigestMark
-	installs uint64
+	installs, abandons uint64
 }
 
 // maxDigests limits both the stored results and the queued marks. If the queue is full, the oldest
@@ -62,7 +64,7 @@ func NewDigests(node string, rate int64, logger *slog.Logger) *Digests {
 // OnMark implements kv.Options.OnMark. It must not block the applier.
 func (d *Digests) OnMark(m kv.DigestMark) {
 	d.mu.Lock()
-	w := queuedMark{m, d.mu.installs}
+	w := queuedMark{m, d.mu.installs, d.mu.abandons}
 	d.mu.Unlock()
 	for {
 		select {
@@ -121,16 +123,35 @@ func (d *Digests) Cancel() {
 	}
 }
 
-// registerRunning registers the running digest. It returns false if Cancel was called after the
-// mark was queued.
-func (d *Digests) registerRunning(w queuedMark, stop context.CancelFunc) bool {
+// AbandonComparisons aborts the digests for [Verifier.Compare], which would keep their snapshots
+// after an interrupted caller has gone.
+func (d *Digests) AbandonComparisons() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if w.installs != d.mu.installs {
-		return false
+	d.mu.abandons++
+	if isComparison(d.mu.running) {
+		d.mu.stop()
 	}
-	d.mu.stop = stop
-	return true
+}
+
+// registerRunning registers the running digest, or says why it was aborted while it was queued.
+func (d *Digests) registerRunning(w queuedMark, stop context.CancelFunc) (aborted string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch {
+	case w.installs != d.mu.installs:
+		return reasonReplaced
+	case w.abandons != d.mu.abandons && isComparison(w.ID):
+		return "the comparison was abandoned"
+	}
+	d.mu.stop, d.mu.running = stop, w.ID
+	return ""
+}
+
+func (d *Digests) unregisterRunning() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.running, d.mu.percent = "", 0
 }
 
 func (d *Digests) fail(m kv.DigestMark, why string) {
@@ -141,19 +162,21 @@ func (d *Digests) fail(m kv.DigestMark, why string) {
 func (d *Digests) digest(ctx context.Context, m queuedMark) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if !d.registerRunning(m, cancel) {
-		d.fail(m.DigestMark, reasonReplaced)
+	if aborted := d.registerRunning(m, cancel); aborted != "" {
+		d.fail(m.DigestMark, aborted)
 		return
 	}
+	defer d.unregisterRunning()
 	m.Snapshot.ReportShare(d.setShare)
-	defer d.setShare(0)
 	r := admin.NodeDigest{Node: d.node, Position: m.Position}
 	m.Snapshot.ThrottleWhile(d.Busy)
 	sum, ranges, err := m.Snapshot.DigestRanges(stepCounter{ctx, &d.steps}, digestReadRate(m.ID, d.rate))
 	if err != nil {
 		_ = m.Snapshot.Close() // the result is discarded anyway
 		r.Error = fmt.Sprintf("digest state: %v", err)
-		d.logger.Error("state digest failed", "mark", m.ID, "position", m.Position, "error", err)
+		if ctx.Err() == nil {
+			d.logger.Error("state digest failed", "mark", m.ID, "position", m.Position, "error", err)
+		}
 	} else {
 		r.Digest, r.Rows, r.Bytes = sum.Hash, uint64(sum.Rows), uint64(sum.Bytes)
 		d.logger.Info("state digest", "mark", m.ID, "position", m.Position, "digest", sum.Hash, "rows", sum.Rows)
@@ -171,11 +194,11 @@ func (d *Digests) setShare(share float64) {
 	d.mu.percent = 100 * share
 }
 
-// percent returns how far the running digest has come, or 0.
-func (d *Digests) percent() float64 {
+// progress returns the mark of the running digest and how far that has come, or "" and 0.
+func (d *Digests) progress() (id string, percent float64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mu.percent
+	return d.mu.running, d.mu.percent
 }
 
 // rateSeparator separates the name of a mark from the read rate of its digests, in bytes per

@@ -89,7 +89,7 @@ func TestDigestsCancel(t *testing.T) {
 		}
 		synctest.Wait()
 		d.Cancel()
-		if d.registerRunning(queuedMark{}, func() {}) {
+		if d.registerRunning(queuedMark{}, func() {}) == "" {
 			t.Error("a mark that was taken from the queue just before is digested all the same")
 		}
 		for _, id := range ids {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"repld/internal/kv"
@@ -38,7 +37,7 @@ var errSnapshotReleased = errors.New("the snapshot for this verification has bee
 func (d *Digests) retainSnapshot(m queuedMark, r kv.RangeDigests) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if m.installs != d.mu.installs || strings.HasPrefix(m.ID, comparePrefix) {
+	if m.installs != d.mu.installs || isComparison(m.ID) {
 		_ = m.Snapshot.Close() // nothing is read from it any more
 		return
 	}

@@ -201,12 +201,19 @@ func (v *Verifier) collectDigests(
 		runPeriodically(watched, progressInterval, func() {
 			mu.Lock()
 			defer mu.Unlock()
-			if len(waiting) > 0 {
-				emit(admin.Event{
-					Message: fmt.Sprintf("after %s: %s still reading", time.Since(began).Round(time.Second), strings.Join(waiting, ", ")),
-					Percent: v.o.Digests.percent(), // all nodes read the same rows
-				})
+			if len(waiting) == 0 {
+				return
 			}
+			running, percent := v.o.Digests.progress() // all nodes read the same rows
+			doing := "still reading"
+			if running != id && running != "" {
+				doing += " for an earlier verification"
+			}
+			after := time.Since(began).Round(time.Second)
+			emit(admin.Event{
+				Message: fmt.Sprintf("after %s: %s %s", after, strings.Join(waiting, ", "), doing),
+				Percent: percent,
+			})
 		})
 	})
 	all.Wait()
