@@ -112,3 +112,19 @@ func TestNoPurgePrefersAWrongCopy(t *testing.T) {
 	}
 	explore(nil)
 }
+
+type hostWithoutReshard struct{ Host }
+
+func (hostWithoutReshard) Resharding() bool { return false }
+
+// A lagged standby that misses one status call makes a step do nothing. The later ones rely on it.
+func TestPostponedPurgeStaysPostponed(t *testing.T) {
+	silent, digests := observe([]modelCopy{{}, {answer: isAbsent}})
+	answering, _ := observe([]modelCopy{{}, {answer: isDelayed}})
+	r := &run{Service: &Service{host: hostWithoutReshard{}}, compared: true, digests: digests}
+	for _, c := range []admin.ClusterStatus{silent, answering} {
+		if err := r.checkGroup(c); err != nil || r.uncompared != "1" {
+			t.Errorf("%q, %v", r.uncompared, err)
+		}
+	}
+}

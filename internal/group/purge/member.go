@@ -243,14 +243,17 @@ func (s *step) checkRewritten(ctx context.Context) error {
 	return s.useRewritten(ctx, func(context.Context) error { return nil })
 }
 
-// trim keeps the records that the state had not applied when it was rewritten.
+// trim keeps the records that the state had not applied when it was rewritten, and all of them if
+// the old checkpoints remain.
 func (s *step) trim(ctx context.Context) error {
 	if err := s.checkRewritten(ctx); err != nil {
 		return err
 	}
-	if err := s.o.Store.EraseLog(min(s.UpTo, s.member.cut, s.member.erased)); err != nil {
-		return err
+	if s.member.checkpointed {
+		if err := s.o.Store.EraseLog(min(s.UpTo, s.member.cut, s.member.erased)); err != nil {
+			return err
+		}
+		s.out.LSN = min(s.o.Store.Log.Start().LSN, s.member.erased)
 	}
-	s.out.LSN = min(s.o.Store.Log.Start().LSN, s.member.erased)
 	return s.listCopies(s.member.saved)
 }

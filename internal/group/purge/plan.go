@@ -70,12 +70,15 @@ func (r *run) awaitSource(ctx context.Context) error {
 }
 
 // checkGroup refuses a purge while any log or backup may still be needed.
-func (r *run) checkGroup(c admin.ClusterStatus) (err error) {
+func (r *run) checkGroup(c admin.ClusterStatus) error {
 	if r.host.Resharding() {
 		return admin.RefusedErrorf("this cluster is part of a reshard (see replctl reshard status): " +
 			"purge the one that serves afterwards, and delete the other with its archive")
 	}
-	r.uncompared, err = judgeCopies(c, r.digests)
+	uncompared, err := judgeCopies(c, r.digests)
+	if r.compared {
+		r.uncompared = cmp.Or(r.uncompared, uncompared)
+	}
 	return err
 }
 
@@ -126,7 +129,7 @@ func (r *run) forecast(ctx context.Context, c admin.ClusterStatus, jobs map[stri
 	}
 	if len(archiveEnds(c)) > 0 {
 		r.out.Notes = slices.Insert(r.out.Notes, 0, "the archive keeps its earlier backups and log; "+
-			"the purge adds a backup, and prints their end date and the command that removes them")
+			"a complete purge adds a backup, and prints their end date and the command that removes them")
 	}
 	if r.scope.target != 0 {
 		return nil

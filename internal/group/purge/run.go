@@ -19,14 +19,17 @@ import (
 // run is one purge, on the node that coordinates it.
 type run struct {
 	*Service
-	emit       func(admin.Event)
-	epoch      wal.Epoch
-	members    []admin.NodeStatus // those that have completed all steps so far
-	known      []string           // the data nodes at the start
-	lastCut    wal.LSN
-	digests    []admin.NodeDigest // of the members
-	uncompared string             // see judgeCopies
-	unsound    []string           // the archives whose new backup has failed
+	emit     func(admin.Event)
+	epoch    wal.Epoch
+	members  []admin.NodeStatus // those that have completed all steps so far
+	known    []string           // the data nodes at the start
+	lastCut  wal.LSN
+	compared bool
+	digests  []admin.NodeDigest
+	// uncompared is the node because of which nothing more is given up; see judgeCopies. It stays
+	// set, because each step relies on those before it.
+	uncompared string
+	unsound    []string // the archives whose new backup has failed
 	scope      scope
 	out        admin.PurgeResult
 }
@@ -105,9 +108,10 @@ func (r *run) eachMember(fn func(admin.NodeStatus) error) {
 	})
 }
 
-// leaveOut also forgets the node's digest, because its state may have been replaced.
 func (r *run) leaveOut(node, why, when string) {
-	r.digests = slices.DeleteFunc(r.digests, func(d admin.NodeDigest) bool { return d.Node == node })
+	if slices.ContainsFunc(r.digests, func(d admin.NodeDigest) bool { return d.Node == node }) {
+		r.uncompared = cmp.Or(r.uncompared, node) // its state may have been replaced
+	}
 	r.remain(r.untilNextPurge("the files of "+node+": "+why, when))
 }
 
@@ -148,6 +152,7 @@ func (r *run) rewrite(ctx context.Context) error {
 
 // compare follows the rewrite, so that it also finds the rows which that has damaged.
 func (r *run) compare(ctx context.Context) (err error) {
+	r.compared = true
 	nodes := comparableNodes(r.o.Status(ctx, false), r.members)
 	if nodes == nil {
 		return nil
@@ -168,12 +173,12 @@ func (r *run) compare(ctx context.Context) (err error) {
 }
 
 func (r *run) replaceCheckpoints(ctx context.Context) error {
-	if r.uncompared == "" {
-		r.eachMember(func(n admin.NodeStatus) error {
-			_, err := r.call(ctx, n.Node, admin.PurgeCheckpoint, 0)
-			return err
-		})
-	}
+	r.eachMember(func(n admin.NodeStatus) (err error) {
+		if r.uncompared == "" {
+			_, err = r.call(ctx, n.Node, admin.PurgeCheckpoint, 0)
+		}
+		return err
+	})
 	return nil
 }
 
@@ -259,7 +264,8 @@ func (r *run) awaitConsumers(ctx context.Context) admin.ClusterStatus {
 func (r *run) trim(ctx context.Context) error {
 	status, jobs := r.survey(ctx)
 	limit := trimLimit(status, jobs, r.unsound)
-	if r.uncompared != "" {
+	postponed := r.uncompared != ""
+	if postponed {
 		limit.After = 0 // the members only list their other copies
 		r.remainUncompared(r.uncompared)
 	}
@@ -267,7 +273,7 @@ func (r *run) trim(ctx context.Context) error {
 		done, err := r.call(ctx, n.Node, admin.PurgeTrim, limit.After)
 		r.remain(done.Remains...)
 		switch {
-		case err != nil || r.uncompared != "":
+		case err != nil || postponed:
 		case done.LSN >= r.out.LSN && r.scope.target != 0:
 			r.out.Purged = append(r.out.Purged, n.Node)
 		case done.LSN >= r.out.LSN: // but its state has rows that are listed
@@ -295,8 +301,8 @@ func (r *run) remainLog(log string, need admin.LogNeed) {
 }
 
 func (r *run) remainUncompared(node string) {
-	r.remain(r.untilNextPurge("the checkpoints and log of all nodes, and any archive, because the copy on "+
-		node+" cannot be compared", "once that node takes part"))
+	r.remain(r.untilNextPurge("the log and remaining checkpoints of all nodes, and any archive, because "+
+		"the copy on "+node+" cannot be compared", "once that node takes part"))
 }
 
 func (r *run) remainLagged(n admin.NodeStatus) {
