@@ -24,7 +24,6 @@ const (
 	wrongRows          // two nodes share them if one has seeded the other
 	otherWrongRows
 	inconsistentRows
-	rowsKinds
 )
 
 type answerKind int
@@ -34,7 +33,6 @@ const (
 	failsDigest
 	isAbsent // down, held, not streaming, or joined during the purge
 	isDelayed
-	answerKinds
 )
 
 // observe returns what a purge on the first node sees.
@@ -56,6 +54,7 @@ func observe(copies []modelCopy) (c admin.ClusterStatus, digests []admin.NodeDig
 			digests = append(digests, admin.NodeDigest{Node: n.Node, Error: "failed"})
 		case isDelayed:
 			n.ApplyDelay = 1
+		case isAbsent:
 		}
 		c.Nodes = append(c.Nodes, n)
 	}
@@ -94,13 +93,15 @@ func TestLogShippingStandbyAwaitsNoComparison(t *testing.T) {
 
 // R38: the rule holds for every group of up to three data nodes.
 func TestNoPurgePrefersAWrongCopy(t *testing.T) {
+	var all []modelCopy
+	for rows := range inconsistentRows + 1 {
+		for answer := range isDelayed + 1 {
+			all = append(all, modelCopy{rows, answer, false}, modelCopy{rows, answer, true})
+		}
+	}
 	var explore func([]modelCopy)
 	explore = func(copies []modelCopy) {
-		for i := range int(rowsKinds) * int(answerKinds) * 2 {
-			next := modelCopy{
-				rows: rowsKind(i) % rowsKinds, answer: answerKind(i/int(rowsKinds)) % answerKinds,
-				alarmed: i >= int(rowsKinds)*int(answerKinds),
-			}
+		for _, next := range all {
 			group := append(slices.Clip(copies), next)
 			if violated := checkJudgment(group); violated != "" {
 				t.Fatalf("%+v: %s", group, violated)
