@@ -2,8 +2,11 @@ package kv
 
 import (
 	"errors"
+	"fmt"
 	"maps"
+	"math/rand/v2"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -295,8 +298,16 @@ func (h blockingFile) Write(b []byte) (int, error) {
 func TestCloseAbortsCompactions(t *testing.T) {
 	disk := &blockingCompactionFS{FS: vfs.NewMem(), begun: make(chan struct{}, 1), release: make(chan struct{})}
 	s, c := openTest(t, Options{FS: disk}), &frameBuilder{t: t}
+	// Incompressible values make a whole compaction take many writes.
+	value, noise := make([]byte, 1000), rand.NewChaCha8([32]byte{})
 	for range compactions.Sublevels {
-		write(t, s, c, setKeys(1000, 100))
+		write(t, s, c, func(x *Txn) (err error) {
+			for i := 0; i < 1000 && err == nil; i++ {
+				_, _ = noise.Read(value) // never fails
+				err = x.Set(fmt.Appendf(nil, "key-%06d", i), slices.Clone(value), 0)
+			}
+			return err
+		})
 		if err := s.Flush(); err != nil {
 			t.Fatal(err)
 		}
