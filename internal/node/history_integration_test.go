@@ -99,6 +99,7 @@ func TestInterruptedSyncChange(t *testing.T) {
 			o.Listen, o.Dial = f.listen(name), f.dialer(name)
 			// The set is then checked often, also before the silent connection times out.
 			o.Sync.ShrinkAfter = 100 * time.Millisecond
+			o.Heartbeat.Suspect = 3 * time.Second // longer than promote waits for the standby
 		}).nodes["a"]
 		f.isolate("a", "b")
 		return a
