@@ -6,9 +6,12 @@ set -eu
 out=$1 package=$2
 root=$out/root
 
+# The package's manual has Go files. A module boundary keeps them out of the pattern ./...
+mkdir -p "$out"
+echo 'module guest' >"$out/go.mod"
+
 if [ ! -d "$root" ]; then
 	rm -rf --one-file-system "$root.new"
-	mkdir -p "$out"
 	mmdebstrap --variant=apt --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
 		--include=linux-image-cloud-amd64,tiny-initramfs,systemd-sysv,udev,iproute2,procps,e2fsprogs,socat \
 		--include=pacemaker,pacemaker-cli-utils,pcs,resource-agents,drbd-utils \
