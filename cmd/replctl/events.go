@@ -191,8 +191,10 @@ func historyTable(w io.Writer, all []admin.Epoch) {
 		if e.Source == "log" {
 			row[5] = fmt.Sprint(e.Records)
 		}
-		if e.LostFrom > 0 || e.LostTo > 0 {
+		if e.LostTo > 0 {
 			row[6] = fmt.Sprintf("%d-%d", e.LostFrom, e.LostTo)
+		} else if e.LostFrom > 0 {
+			row[6] = fmt.Sprintf("%d-?", e.LostFrom)
 		}
 		if e.Millis > 0 {
 			row[7] = fmt.Sprintf("%.0f ms", e.Millis)

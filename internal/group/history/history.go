@@ -56,14 +56,16 @@ func (h *History) Epochs(ctx context.Context, local bool) ([]admin.Epoch, error)
 	return out, nil
 }
 
-// markRestores finds the restores in a sorted list. Only they skip [rules.EpochGap] epochs.
+// markRestores finds the restores in a sorted list. They skip [rules.EpochGap] epochs. A promotion
+// with data loss can too, but it serves in a multiple of that number ([failover.DataLossEpoch]).
 func markRestores(epochs []admin.Epoch) {
 	var before admin.Epoch
 	for i := range epochs {
 		e := &epochs[i]
 		last := max(before.Epoch, e.From.Epoch)
 		followsReserved := before.Restored && before.Source == fromTenure
-		e.Restored = followsReserved || (last > 0 && e.Epoch >= last+rules.EpochGap)
+		forced := e.Source != fromTenure && e.Epoch%rules.EpochGap == 0
+		e.Restored = followsReserved || (last > 0 && e.Epoch >= last+rules.EpochGap && !forced)
 		before = *e
 		before.Restored = e.Restored && !followsReserved
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"repld/failover"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -16,6 +17,7 @@ func TestRestoresDifferFromFailovers(t *testing.T) {
 		{Epoch: 2502, Source: FromLog},
 		{Epoch: 3503, Source: FromLog}, // the reserved one is forgotten
 		{Epoch: 3504, Source: FromLog},
+		{Epoch: failover.DataLossEpoch("b", []string{"a", "b"}, 3504), Source: FromLog},
 	}
 	markRestores(epochs)
 	var got []wal.Epoch
