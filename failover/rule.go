@@ -248,8 +248,13 @@ func (q *ruleEval) checkHistory() {
 			continue
 		}
 		if q.committedBeyondTarget(a) && !q.candidateSource {
-			fact := fmt.Sprintf("%s knows that LSN %d was committed, but the most advanced usable log, on %s, ends at LSN %d",
-				a.Node, a.Committed, cmp.Or(q.plan.Source, "no node"), target.LSN)
+			usable := "no reachable node has a usable log"
+			if q.plan.Source != "" {
+				usable = fmt.Sprintf("the most advanced usable log, on %s, ends at LSN %d",
+					q.plan.Source, target.LSN)
+			}
+			fact := fmt.Sprintf("%s knows that LSN %d was committed, but %s",
+				a.Node, a.Committed, usable)
 			q.requireConsent(briefRefusal(ReasonMissingWrites, fact, "start the missing nodes, and check each with replctl verify DIR"))
 		}
 		if a.Disputes && a.Node != q.plan.Source {

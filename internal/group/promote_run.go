@@ -44,8 +44,17 @@ func (pr *promoter) takeOver(ctx context.Context, opts failover.PromoteOptions, 
 	}
 	r := pr.promoteResult(res.Plan)
 	r.Already, r.Previous, r.Millis = res.Already, previous, float64(time.Since(began).Microseconds())/1000
-	if refused != nil && pr.fence.Epoch() > previous {
-		r.Changes = []string{fmt.Sprintf("epoch %d was granted, so the nodes that accepted it follow no earlier active", pr.fence.Epoch())}
+	if errors.Is(err, failover.ErrClosed) {
+		err = fmt.Errorf("node %s stopped during its promotion: %w", pr.o.Name, err)
+	}
+	if epoch := pr.fence.Epoch(); err != nil && epoch > previous {
+		const granted = "epoch %d was granted, so the nodes that accepted it " +
+			"follow no earlier active"
+		if refused != nil {
+			r.Changes = []string{fmt.Sprintf(granted, epoch)}
+		} else if pr.fence.Holder() == pr.o.Name {
+			err = fmt.Errorf("%w; "+granted+"; see replctl status", err, epoch)
+		}
 	}
 	r.Replay = uint64(max(res.Plan.Target.LSN, applied) - applied)
 	if err == nil {

@@ -136,7 +136,7 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 		// The forecast would advise to start nodes that run.
 		o.Why, o.Refusals = []string{why.String()}, []failover.Refusal{*why}
 	}
-	c.AtRisk.Promotable = append([]string{}, o.Able...)
+	api.ApplyForecast(c, o.Able)
 	c.TakeOver = &admin.TakeoverForecast{Enabled: o.Meant, Successors: o.Heirs, Why: o.Why, Mismatches: o.Mismatches}
 	c.TakeOver.Refusals = refusal.List(o.Refusals...)
 	for _, n := range c.Nodes {

@@ -82,6 +82,17 @@ func TestDataAtRiskNamesOnlyTheNewestLog(t *testing.T) {
 	}
 }
 
+// The holder of an epoch may be behind, if its promotion failed before it fetched the log.
+func TestForecastRemovesDoubt(t *testing.T) {
+	for want, able := range map[string][]string{"unknown": nil, "none known": {"a"}} {
+		c := admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "b", Error: "down"}}}
+		summarizeCluster(&c)
+		if ApplyForecast(&c, able); !strings.HasPrefix(c.AtRisk.Statement, want) {
+			t.Errorf("able %q: %s", able, c.AtRisk.Statement)
+		}
+	}
+}
+
 // Only a shared token tells a former active that nobody was promoted while it was down.
 func TestDataAtRiskOfFormerActiveAlone(t *testing.T) {
 	for shared, want := range map[bool]string{false: "unknown", true: "none known"} {

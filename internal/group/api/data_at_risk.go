@@ -30,6 +30,19 @@ func ApplyToken(c *admin.ClusterStatus, p failover.TakeoverInput) {
 	c.AtRisk = dataAtRisk(*c, unproven || p.Token.Epoch > c.Epoch)
 }
 
+// unknownWithoutActive begins the statement of a doubt in a group that has no active.
+const unknownWithoutActive = "unknown (there is no active, and "
+
+// ApplyForecast adds the nodes that can be promoted without data loss. The promotion rule knows
+// every tenure, so it can remove a doubt that the last epoch alone leaves.
+func ApplyForecast(c *admin.ClusterStatus, able []string) {
+	c.AtRisk.Promotable = append([]string{}, able...)
+	if len(able) > 0 && strings.HasPrefix(c.AtRisk.Statement, unknownWithoutActive) {
+		c.AtRisk.Statement = "none known (there is no active; the reachable nodes together have " +
+			"all writes known to be acknowledged)"
+	}
+}
+
 // withNewestLog returns those of the named nodes whose log ends last. Their final records may have
 // been acknowledged, although no node knows that they are committed.
 func withNewestLog(c admin.ClusterStatus, names []string) (newest []string) {
@@ -114,7 +127,7 @@ func dataAtRisk(c admin.ClusterStatus, mayBeStale bool) admin.DataAtRisk {
 				"are on " + strings.Join(r.Lossless, ", ") + ")"
 			return r
 		}
-		r.Lossless, r.Statement = nil, "unknown (there is no active, and "+doubt+")"
+		r.Lossless, r.Statement = nil, unknownWithoutActive+doubt+")"
 		return r
 	}
 	switch {

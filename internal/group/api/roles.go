@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (h *Handlers) demote(ctx context.Context, req admin.DemoteRequest, _ func(a
 		}
 		return none, e
 	}
-	return none, WithCode(h.Runner.Demote(ctx, req.Reason))
+	return none, WithCode(h.Runner.Demote(ctx, cmp.Or(req.Reason, "by hand")))
 }
 
 // switchover serves [admin.Switchover].
