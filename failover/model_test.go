@@ -13,7 +13,7 @@ import (
 
 // model is a cluster of up to four data nodes, reduced to what the promotion and commit rules
 // depend on. Promotions may stop at any step, messages may reach any subset of nodes, k varies
-// between epochs, and several nodes may consider themselves active.
+// between epochs, logs may become incomplete, and several nodes may consider themselves active.
 type model struct {
 	rule      rule
 	shared    bool
@@ -159,7 +159,7 @@ func (m *model) write(h *modelNode) error {
 		if n == h || !n.observe(t) {
 			continue
 		}
-		n.log = slices.Clone(h.log)
+		n.log, n.state.Voter = slices.Clone(h.log), true
 		if t.Sync.Has(n.name) {
 			acks++
 		}
@@ -170,6 +170,13 @@ func (m *model) write(h *modelNode) error {
 	}
 	m.tracef("committed")
 	return m.commit(h.log)
+}
+
+// truncate makes n a non-voter that has only the first record.
+func (m *model) truncate(n *modelNode) error {
+	n.log, n.state.Voter, n.active = n.log[:1], false, Tenure{}
+	m.tracef("%s lost its log", n.name)
+	return nil
 }
 
 // commit checks R1, R2 and R5: every commit, by any node, must extend the history.
@@ -187,6 +194,8 @@ func (m *model) run() error {
 		step := m.write
 		if m.rng.IntN(2) == 0 {
 			step = m.promote
+		} else if m.rng.IntN(8) == 0 {
+			step = m.truncate
 		}
 		if err := step(n); err != nil {
 			return err

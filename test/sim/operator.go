@@ -34,8 +34,8 @@ func (w *operator) run() {
 	}
 }
 
-// act promotes one node. It allows data loss only after several attempts on every node, and only if
-// some node's log does not count.
+// act promotes one node. It allows data loss only if some node's log does not count, and only after
+// several attempts on every node, unless no other node could answer for that one.
 func (w *operator) act() {
 	up := w.l.up()
 	if len(up) == 0 {
@@ -50,7 +50,8 @@ func (w *operator) act() {
 	p := up[w.attempts%len(up)]
 	w.attempts++
 	req := admin.PromoteRequest{Reason: "no node is active"}
-	if w.attempts >= 4*len(up) && w.l.faultPhaseOver() && w.l.hasNonVoter() {
+	exhausted := w.attempts >= 4*len(up) && w.l.hasNonVoter()
+	if w.l.faultPhaseOver() && (exhausted || slices.ContainsFunc(up, isSoleUntrustedHolder)) {
 		req.AllowDataLoss, req.Bootstrap, req.Reason = true, true, consentReason+"no other way"
 		w.l.count(func(s *Stats) { s.Stuck++ })
 	}
@@ -138,6 +139,13 @@ func (l *simulation) hasNonVoter() bool {
 		}
 	}
 	return false
+}
+
+// isSoleUntrustedHolder reports whether p is no voter, and holds an epoch with k = 0. R5 then
+// refuses every promotion without consent; see "Epochs" in failover/DESIGN.md.
+func isSoleUntrustedHolder(p *process) bool {
+	s := p.status()
+	return s.Holder == p.h.name && s.Sync.K == 0 && !s.Voter
 }
 
 // unhealthy returns why the cluster is unhealthy, or "". A healthy cluster has one active, the
