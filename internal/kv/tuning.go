@@ -33,8 +33,9 @@ func pebbleOptions(o Options, h *health) *pebble.Options {
 		// The active delays writes instead. Stopping them would look like a failed disk
 		// (StallLimit).
 		L0StopWritesThreshold: 1000,
-		// A compaction of L0 rewrites this much to merge about half of it.
-		LBaseMaxBytes:       compactions.Sublevels * o.MemTableBytes,
+		// A compaction of L0 rewrites this much to merge about half of it. Below 64 MiB, a small
+		// state would get a further level, whose deleted rows can fill a small volume.
+		LBaseMaxBytes:       max(compactions.Sublevels*o.MemTableBytes, 64<<20),
 		MaxManifestFileSize: manifestBytes,
 		MaxOpenFiles:        o.OpenFiles,
 	}

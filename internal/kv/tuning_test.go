@@ -17,3 +17,14 @@ func TestSmallStateHasSmallTables(t *testing.T) {
 		}
 	}
 }
+
+// Pebble adds a level once the tables exceed the base level. That would keep the deleted rows of a
+// small cache for longer, whose tables reach nearly five times its size.
+func TestSmallCacheHasOneLevel(t *testing.T) {
+	const cache = 8 << 20
+	o := Options{MemTableBytes: cache / 4}
+	o.EnsureDefaults()
+	if base := pebbleOptions(o, newHealth(o)).LBaseMaxBytes; base < 5*cache {
+		t.Errorf("the base level holds %d MiB", base>>20)
+	}
+}
