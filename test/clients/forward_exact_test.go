@@ -137,6 +137,7 @@ func testForwardedWritesRunOnce(t *testing.T, oldRepld string) {
 	for _, n := range c.Others(home.Name) {
 		if oldRepld != "" {
 			makeStandby(t, c, n)
+			cluster.Must(t, n.Configure(harness.Settings{"client.remove_copied_users": nil}))
 			n.Upgrade(oldRepld)
 			n.Restart()
 			c.WaitHealthy()

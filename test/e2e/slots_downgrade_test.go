@@ -32,7 +32,8 @@ func TestOldReleaseRefusesSlots(t *testing.T) {
 	}
 
 	original, stripped := s.file("a", "repld.yml"), s.file("a", "without-slots.yml")
-	unknown := regexp.MustCompile(`(slot_space|archive|state|  debug_sleep|  replicated_users): .*\n|, slots: "[^"]*"|, witnesses: \[[^\]]*\]`)
+	unknown := regexp.MustCompile(`(slot_space|archive|state|  debug_sleep|  replicated_users|` +
+		`  remove_copied_users): .*\n|, slots: "[^"]*"|, witnesses: \[[^\]]*\]`)
 	if err := os.WriteFile(stripped, []byte(unknown.ReplaceAllString(read(t, original), "")), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -255,7 +255,8 @@ func TestSalvageRecordsOfEarlierRelease(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
 	released := cluster.Released(t, "a0e0f634")
-	c := newUndoCluster(t, harness.Spec{Nodes: harness.Hot("a"), Repld: released}, nil)
+	c := newUndoCluster(t, harness.Spec{Nodes: harness.Hot("a"), Repld: released},
+		harness.Settings{"client.remove_copied_users": nil})
 	n := c.active()
 	c.do("SET", "kept", 1)
 	c.awaitArchived(n.Node)
