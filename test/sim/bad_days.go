@@ -72,7 +72,8 @@ const sampleInterval = 100 * time.Millisecond
 type badDay struct {
 	*outage
 	end            time.Time
-	first, standby *host // the active at the start, and another data node
+	extension      atomic.Int64 // of end, by the time that a preparation has taken
+	first, standby *host        // the active at the start, and another data node
 
 	unusable sync.Map // has the nodes whose present fault keeps them out of a failover
 
@@ -99,10 +100,14 @@ func (o *outage) runBadDay(plan BadDay) {
 	o.count(func(all *Stats) { all.Service = s })
 }
 
-func (d *badDay) lasts() bool { return time.Now().Before(d.end) }
+func (d *badDay) left() time.Duration {
+	return time.Until(d.end) + time.Duration(d.extension.Load())
+}
+
+func (d *badDay) lasts() bool { return d.left() > 0 }
 
 // wait sleeps for span, or until the day ends.
-func (d *badDay) wait(span time.Duration) { d.sleep(min(span, time.Until(d.end))) }
+func (d *badDay) wait(span time.Duration) { d.sleep(min(span, d.left())) }
 
 func (d *badDay) write() (acked int, longestPause time.Duration) {
 	tick := time.NewTicker(sampleInterval)
@@ -190,7 +195,7 @@ func lossyLink(d *badDay) {
 	d.net.noise(d.standby.name, true)
 	defer d.net.noise(d.standby.name, false)
 	d.cutStandby(4 * time.Second)
-	d.wait(time.Until(d.end))
+	d.wait(d.left())
 }
 
 func pausingStandby(d *badDay) {
@@ -221,7 +226,7 @@ func burstsOnFirstActive(d *badDay) {
 	}
 }
 
-func slowFirstActive(d *badDay) { d.slowLog(d.first, slowSync, time.Until(d.end)) }
+func slowFirstActive(d *badDay) { d.slowLog(d.first, slowSync, d.left()) }
 
 func slownessFollowsRole(d *badDay) {
 	for _, h := range d.hosts {
@@ -232,7 +237,7 @@ func slownessFollowsRole(d *badDay) {
 			return 0
 		})()
 	}
-	d.wait(time.Until(d.end))
+	d.wait(d.left())
 }
 
 func hangingWitness(d *badDay) {
@@ -268,13 +273,16 @@ func fullStandby(deleted int) func(*badDay) {
 		for i := range deleted {
 			do("DEL", fmt.Sprint("large", i))
 		}
-		d.wait(time.Until(d.end))
+		d.wait(d.left())
 	}
 }
 
-// moveTokenLeader cuts off other until leader leads the token log.
+// moveTokenLeader cuts off other until leader leads the token log. Chance decides how many rounds
+// that takes, so they are added to the day.
 func (d *badDay) moveTokenLeader(leader, other string) {
+	const maxExtension = 2 * time.Minute
 	for d.first.running().status().Token.Leader != leader && d.lasts() {
+		d.extension.Store(min(d.extension.Load()+int64(3*time.Second), int64(maxExtension)))
 		heal := []func(){d.cut(other, d.first.name), d.cut(other, leader)}
 		d.wait(2 * time.Second)
 		callAll(heal)()
@@ -292,7 +300,7 @@ func distantStandby(roundTrips ...time.Duration) func(*badDay) {
 			d.wait(time.Second)
 		}
 		defer d.net.setDetour(d.standby.name, 0)
-		d.wait(time.Until(d.end))
+		d.wait(d.left())
 	}
 }
 
@@ -306,7 +314,7 @@ func standbyFailsWhileReturning(d *badDay) {
 			_, pending = r.Rule()
 		})
 	}
-	d.cutStandby(time.Until(d.end))
+	d.cutStandby(d.left())
 }
 
 // returningStandby is a standby with a lasting round trip that is cut off once.
@@ -315,6 +323,6 @@ func returningStandby(roundTrip time.Duration) func(*badDay) {
 		d.net.setDetour(d.standby.name, roundTrip/2-d.c.Delay)
 		defer d.net.setDetour(d.standby.name, 0)
 		d.cutStandby(4 * time.Second)
-		d.wait(time.Until(d.end))
+		d.wait(d.left())
 	}
 }

@@ -45,7 +45,7 @@ func (s sites) run(t *testing.T, event func(*badDay)) Service {
 // crash keeps a node down for the rest of the day. Its peers get no proof of its death.
 func (d *badDay) crash(h *host) {
 	h.powerOff(d.powerLoss())
-	d.wait(time.Until(d.end))
+	d.wait(d.left())
 	h.powerOn()
 }
 
