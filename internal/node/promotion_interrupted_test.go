@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -24,11 +25,12 @@ func TestInterruptedPromotionNamesItsEpoch(t *testing.T) {
 			_, err := b.promote(admin.PromoteRequest{})
 			failed <- err
 		}()
-		for began := time.Now(); b.group.Fence.Epoch() < 2; time.Sleep(time.Millisecond) {
-			if time.Since(began) > waitTimeout {
-				t.Fatalf("b was granted no epoch: %v", <-failed)
+		until(t, func() error {
+			if b.group.Fence.Epoch() < 2 {
+				return errors.New("b was granted no epoch")
 			}
-		}
+			return nil
+		})
 		f(c)
 		return <-failed
 	}
