@@ -112,7 +112,7 @@ var kinds = []AlarmKind{
 	{"log-shipping", Warning, "Log shipping from the other cluster's archive has stopped.",
 		"The archive is unreachable, has a gap or belongs to another history, or a promotion was interrupted.",
 		"Check ship.url and the access to the archive. After an interrupted promotion, promote the node again."},
-	{"no-active", Critical, "There is no active node: writes are refused.",
+	{"no-active", Critical, "No active answers: writes are refused, unless the active is only cut off from this node.",
 		"Too few voters are running, no standby is known to have every write, or failover is manual or paused.",
 		"Start the missing nodes. `replctl status` prints the commands that resume writes without them."},
 	{"no-answer", Warning, "A node does not answer.",
