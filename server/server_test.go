@@ -54,10 +54,11 @@ func TestThreeNodesStartAgainWithoutLeak(t *testing.T) {
 
 		cluster.Until(t, limit, func() error {
 			heap, left := memoryInUse(t)
-			now := descriptors(t)
+			opened := descriptors(t)
+			maps.DeleteFunc(opened, func(fd, file string) bool { return files[fd] == file })
 			switch {
-			case !maps.Equal(now, files):
-				return fmt.Errorf("open files %v, before %v", now, files)
+			case len(opened) > 0:
+				return fmt.Errorf("files are still open: %v", opened)
 			case left-mapped > readCache/2:
 				return fmt.Errorf("%d more bytes are mapped", left-mapped)
 			case round == 0: // it has filled the tables that all nodes share
@@ -212,14 +213,18 @@ func TestSecondNodeCannotUseTheSameDirectory(t *testing.T) {
 }
 
 func TestStartFailsIfThePortForPeersIsInUse(t *testing.T) {
-	a := configure(t, "", "a", "b", "c")[0]
-	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", a.addr)
-	cluster.Must(t, err)
-	defer l.Close()
-	for range 5 {
-		if _, err := server.Start(t.Context(), a.options()); !errors.Is(err, syscall.EADDRINUSE) {
-			t.Fatalf("got %v", err)
+	for _, settings := range []string{"", "groups: [{name: one}, {name: two}]\n"} {
+		a := configure(t, settings, "a", "b", "c")[0]
+		l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", a.addr)
+		cluster.Must(t, err)
+		for range 5 {
+			if _, err := server.Start(t.Context(), a.options()); !errors.Is(err, syscall.EADDRINUSE) {
+				t.Fatalf("with %q: got %v", settings, err)
+			}
 		}
+		cluster.Must(t, l.Close())
+		start(a)
+		stop(a)
 	}
 }
 

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -104,10 +105,18 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 		directoryDone <- err
 	}()
 	var all, tried sync.WaitGroup
+	firstErrs := make([]error, len(names))
 	for i, name := range names {
 		tried.Add(1)
+		var first sync.Once
+		onTried := func(err error) {
+			first.Do(func() {
+				firstErrs[i] = err
+				tried.Done()
+			})
+		}
 		all.Go(func() {
-			errs[i] = g.superviseGroup(ctx, name, sync.OnceFunc(tried.Done), addStopped)
+			errs[i] = g.superviseGroup(ctx, name, onTried, addStopped)
 			c, _ := g.parent.config.ForGroup(name) // cannot fail, as in superviseGroup
 			if g.parent.process.awaitRestart(ctx, errs[i], privatefs.Default, c.Data, c.Limits.Stall) {
 				g.parent.logger.Error("stopping all groups, so that a restart reopens one", "group", name)
@@ -116,9 +125,20 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 		})
 	}
 	tried.Wait()
-	close(g.ready)
+	// An embedding program learns that nothing has started, as it does without groups.
+	startFailed := g.parent.process.o.Embedded && !slices.Contains(firstErrs, nil)
+	if startFailed {
+		end()
+	} else {
+		close(g.ready)
+	}
 	all.Wait()
 	stopDirectory()
+	for i := range errs {
+		if startFailed && errs[i] == nil {
+			errs[i] = fmt.Errorf("group %s: %w", names[i], firstErrs[i])
+		}
+	}
 	removed := func(err error) bool { return errors.Is(err, node.ErrRemoved) }
 	if slices.ContainsFunc(errs, func(err error) bool { return !removed(err) }) {
 		// The node must still be restarted for its other groups.
@@ -127,10 +147,13 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 	return errors.Join(errors.Join(errs...), <-directoryDone, g.Close())
 }
 
-// superviseGroup keeps one group running. It calls addStopped with 1 when the group will not be
-// retried automatically, and with -1 when an operator triggers a retry.
-func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried func(), addStopped func(int64)) error {
-	defer tried()
+// superviseGroup keeps one group running. It calls tried after each attempt to open it, with the
+// error of one that has failed. It calls addStopped with 1 when the group will not be retried
+// automatically, and with -1 when an operator triggers a retry.
+func (g *groupSupervisor) superviseGroup(
+	ctx context.Context, name string, tried func(error), addStopped func(int64),
+) error {
+	defer tried(nil)
 	logger := g.parent.logger.With("group", name)
 	load := func() (*config.Config, error) {
 		c, err := g.parent.load()
@@ -145,14 +168,14 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 		d.restores = g.restores[name].Load()
 		d.onRunning = func() {
 			g.MarkUp(name, d.member)
-			tried()
+			tried(nil)
 		}
 		return d
 	}
 	c, _ := g.parent.config.ForGroup(name) // cannot fail: name comes from this configuration
 	closed := func(why error) {
 		g.MarkDown(name, why)
-		tried()
+		tried(nil)
 	}
 	if c.Sharded() {
 		defer g.restores[name].Load().StartExpiry()()
@@ -193,7 +216,8 @@ func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried
 		return member.run(ctx, c, newDaemon, closed)
 	}, func(why error) {
 		logger.Error("group is not running", "error", why)
-		closed(why)
+		g.MarkDown(name, why)
+		tried(why)
 		if stopped = errors.Is(why, node.ErrRemoved) || MayStillWrite(why); stopped {
 			addStopped(1)
 		}
