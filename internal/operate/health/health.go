@@ -20,8 +20,8 @@ const (
 	Closed                  // a reshard has closed the group to clients
 	OneCopy                 // the group has several nodes, but only the active gets new writes
 	NoSuccessor             // no node would replace the active without the risk of losing writes
-	NodeDown
-	Paused // automatic failover
+	NodeDown                // or it answers, but the active does not reach it
+	Paused                  // automatic failover
 	Alarmed
 	Healthy
 )
@@ -37,6 +37,7 @@ func Judge(s admin.ClusterStatus) Verdict {
 	const but = "serving, but "
 	silent := silentNodes(s)
 	active := activeOf(s)
+	cutOff := cutOffStandby(s)
 	switch {
 	case s.LacksActive():
 		return Verdict{NoActive, DescribeMissingActive(s)}
@@ -60,6 +61,8 @@ func Judge(s admin.ClusterStatus) Verdict {
 		return Verdict{NodeDown, but + "node " + silent[0] + " does not answer"}
 	case len(silent) > 1:
 		return Verdict{NodeDown, but + "nodes " + strings.Join(silent, ", ") + " do not answer"}
+	case cutOff != "":
+		return Verdict{NodeDown, but + "node " + cutOff + " does not replicate from " + s.Active}
 	case slices.ContainsFunc(s.Nodes, isPaused):
 		return Verdict{Paused, but + "automatic failover is paused"}
 	case hasAlarm(s):
@@ -141,6 +144,17 @@ func silentNodes(s admin.ClusterStatus) (names []string) {
 		}
 	}
 	return names
+}
+
+// cutOffStandby returns a standby that answers, but has no stream from the active, or "".
+func cutOffStandby(s admin.ClusterStatus) string {
+	for _, n := range s.Nodes {
+		isDown := func(standby admin.Standby) bool { return standby.Node == n.Node && standby.State == "down" }
+		if n.Link == "connecting" && slices.ContainsFunc(activeOf(s).Standbys, isDown) {
+			return n.Node
+		}
+	}
+	return ""
 }
 
 func hasAlarm(s admin.ClusterStatus) bool {

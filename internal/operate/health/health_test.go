@@ -51,6 +51,11 @@ func paused(s *admin.ClusterStatus) {
 	s.Nodes[0].Failover = &admin.FailoverStatus{Paused: &admin.FailoverPause{Reason: freeText}}
 }
 
+func withCutOffStandby(s *admin.ClusterStatus) {
+	s.Nodes[0].Standbys = append(s.Nodes[0].Standbys, admin.Standby{Node: "c", State: "down"})
+	s.Nodes = append(s.Nodes, admin.NodeStatus{Node: "c", Role: admin.RoleStandby, Link: "connecting"})
+}
+
 func asynchronous(s *admin.ClusterStatus) {
 	s.Sync = wal.SyncSet{}
 	s.Nodes[0].Standbys[0].InSync = false
@@ -80,6 +85,7 @@ func TestVerdictNamesTheCondition(t *testing.T) {
 		"asynchronous standby":      {[]change{asynchronous, lossy}, "serving, but replacing a could lose writes"},
 		"one of two standbys left":  {[]change{degraded}, "serving, but an alarm needs attention"},
 		"only the active reaches b": {[]change{silent(1)}, "serving, but node b does not answer"},
+		"only a does not reach c":   {[]change{withCutOffStandby}, "serving, but node c does not replicate from a"},
 		"reporter is cut off":       {[]change{silent(1), silent(2)}, "serving, but nodes b, w do not answer"},
 		"witness down":              {[]change{silent(2), blocked}, "serving, but no node would take over if a failed"},
 		"full disk on a standby":    {[]change{diskFull(1)}, "serving, but an alarm needs attention"},
