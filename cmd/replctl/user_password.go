@@ -38,8 +38,8 @@ For a user of client.acl_file, such as those of replctl init, step 1 first makes
 each node removes the line from its file, and reloads. All data nodes must be up for that.
 
 With --dir, also update the folder of replctl init: the user's files get the password, and the nodes'
-users.acl lose its line. If no node is reachable from that machine, copy FILE there after step 1, and
-add --folder-only. Since that checks nothing, it keeps the former files in DIR/before-rotation.N.`
+users.acl lose its line. The former files stay in DIR/before-rotation.N. If no node is reachable from
+that machine, copy FILE there after step 1, and add --folder-only, which checks nothing.`
 
 func (a *app) userRotateCmd() *cobra.Command {
 	var file, dir string
@@ -56,6 +56,9 @@ func (a *app) userRotateCmd() *cobra.Command {
 			}
 			if folderOnly && dir == "" {
 				return usageError("--folder-only needs --dir")
+			}
+			if dir != "" && a.group != "" && !folderOnly {
+				return usageError("the folder has one password for all groups: leave out --group or --dir")
 			}
 			r := rotation{file: file, dir: dir, finish: finish}
 			r.User, r.Partial, r.Force = args[0], a.group != "", force
@@ -131,7 +134,7 @@ func (a *app) rotate(ctx context.Context, r rotation) error {
 		return err
 	}
 	if r.folder != nil {
-		return a.updatePasswordFiles(r)
+		return a.updatePasswordFiles(r, "only the cluster's name shows that "+r.dir+" belongs to this cluster")
 	}
 	if !r.finish {
 		fmt.Fprintf(a.err, "to update the folder of replctl init, run this there:\n  %s\n", commandLine{
@@ -141,26 +144,27 @@ func (a *app) rotate(ctx context.Context, r rotation) error {
 	return nil
 }
 
-// rotateInFolder cannot check that the cluster has the user and the password. It keeps the former
-// files, because they may have the only copy of the password and the rules that work.
+// rotateInFolder cannot check that the cluster has the user and the password.
 func (a *app) rotateInFolder(r rotation) error {
 	// A new password, which no node has, would lock the application out.
 	if err := a.prepareRotation(&r, mustExist); err != nil {
 		return err
 	}
+	return a.updatePasswordFiles(r, fmt.Sprintf(
+		"no node was asked whether %s has this password in the cluster %s", r.User, r.folder.Cluster))
+}
+
+// updatePasswordFiles keeps the former files, because they may have the only copy of a password and
+// rules that work. doubt says why the change may be wrong.
+func (a *app) updatePasswordFiles(r rotation, doubt string) error {
 	saved, err := r.folder.SaveFormer()
 	if err != nil {
 		return err
 	}
 	if saved != "" {
-		fmt.Fprintf(a.err, "no node was asked whether %s has this password in the cluster %s; "+
-			"if it does, delete %s, and otherwise undo the change:\n  %s\n",
-			r.User, r.folder.Cluster, saved, commandLine{"cp", "-R", saved + "/.", r.dir})
+		fmt.Fprintf(a.err, "%s; if it does, delete %s, and otherwise undo the change:\n  %s\n",
+			doubt, saved, commandLine{"cp", "-R", saved + "/.", r.dir})
 	}
-	return a.updatePasswordFiles(r)
-}
-
-func (a *app) updatePasswordFiles(r rotation) error {
 	changed, err := r.folder.Apply()
 	for _, path := range changed {
 		fmt.Fprintln(a.err, "updated", path)

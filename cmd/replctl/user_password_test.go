@@ -41,6 +41,15 @@ func TestRotateRefusesTheFolderOfAnotherCluster(t *testing.T) {
 	}
 }
 
+func TestRotationOfOneGroupLeavesTheFolderAlone(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "new.password")
+	_, errOut, code := replctl(t, "user", "rotate", "app", "--password-file", file, "--dir", "shop", "--group", "g1")
+	if code != exitUsage || !strings.Contains(errOut, "leave out --group") {
+		t.Errorf("exit %d, %s", code, errOut)
+	}
+}
+
 func TestRotateUpdatesTheSavedFolder(t *testing.T) {
 	t.Parallel()
 	dir := initFolder(t, "shop")
