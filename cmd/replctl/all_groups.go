@@ -74,7 +74,7 @@ func coverages() map[string]coverage {
 		"salvage list":    {run: (*allGroups).listSalvages},
 		"salvage show":    {run: search},
 		"usage":           {run: sections, node: true},
-		"verify":          {run: sections, unless: []string{"repair-from", "repair-keys"}},
+		"verify":          {run: (*allGroups).verify, unless: []string{"repair-from", "repair-keys"}},
 		"watch":           {run: lines, local: true, unless: []string{"from"}},
 	}
 }
@@ -195,6 +195,22 @@ func (g *allGroups) sections() (codes []int) {
 
 // inSections is sections with the worst exit code.
 func (g *allGroups) inSections() int { return slices.Max(g.sections()) }
+
+// verify ends with the verdict on all groups, because that of the last one may be better.
+func (g *allGroups) verify() int {
+	codes := g.sections()
+	worst := slices.Max(codes)
+	var names []string
+	for i, group := range g.groups {
+		if codes[i] == worst {
+			names = append(names, group)
+		}
+	}
+	if g.format == formatTable {
+		fmt.Fprintf(g.out, "\nverify: %s, for %s\n", verifyWord(worst), joinNames(names))
+	}
+	return worst
+}
 
 // inLines marks each line with its group. In JSON and YAML, that is the field group.
 func (g *allGroups) inLines() int {

@@ -83,6 +83,13 @@ func (n *twoGroupNode) replctl(t *testing.T, line string) (out, errs string, cod
 	return replctl(t, append(strings.Fields(strings.ReplaceAll(line, "DIR", n.dir)), "--config", n.config)...)
 }
 
+func TestVerifyEndsWithTheVerdictOnAllGroups(t *testing.T) {
+	out, _, code := startTwoGroupNode(t, nil).replctl(t, "verify")
+	if code != exitError || !strings.HasSuffix(out, "verify: INCOMPLETE, for g1, g2\n") {
+		t.Errorf("exit %d\n%s", code, out)
+	}
+}
+
 // Without --group, every command either covers all groups or asks for the flag. A new command fails
 // this test until it is listed.
 func TestEveryCommandWithoutGroup(t *testing.T) {

@@ -140,6 +140,26 @@ func TestLaggedLogOnlyWithOlderNode(t *testing.T) {
 	}
 }
 
+// The node that runs the verification stops for its own damage, before or after the result.
+func TestDamageIsReportedAlthoughItsNodeStops(t *testing.T) {
+	for _, ended := range []error{nil, io.ErrUnexpectedEOF} {
+		api := admin.NewServer(admin.Options{Active: func() bool { return true }})
+		admin.Status.Handle(api, func(context.Context, admin.Scope) (admin.ClusterStatus, error) {
+			return admin.ClusterStatus{}, io.ErrUnexpectedEOF
+		})
+		admin.Verify.Handle(api, func(_ context.Context, _ admin.VerifyRequest, emit func(admin.Event)) (admin.VerifyResult, error) {
+			out := reportOf("d11").VerifyResult
+			emit(admin.Event{Damaged: &out.Nodes[0]})
+			return out, ended
+		})
+		a := newApp(ioStreams{out: io.Discard, err: io.Discard})
+		r, err := a.verifyGroup(t.Context(), admin.NewClientOver("a", handlerTransport{api}), admin.VerifyRequest{})
+		if err != nil || r.Outcome != outcomeFailed || !strings.Contains(r.Summary, "on a is damaged") {
+			t.Errorf("after %v: %+v, %v", ended, r, err)
+		}
+	}
+}
+
 func TestVerifyNamesTheGroupsThatItLeavesOut(t *testing.T) {
 	api := admin.NewServer(admin.Options{Active: func() bool { return true }})
 	admin.Verify.Handle(api, func(context.Context, admin.VerifyRequest, func(admin.Event)) (admin.VerifyResult, error) {

@@ -24,17 +24,30 @@ func (a *app) verifyGroup(
 	ctx context.Context, c *admin.Client, req admin.VerifyRequest,
 ) (r verifyReport, err error) {
 	began := time.Now()
-	r.VerifyResult, err = admin.Verify.Call(ctx, c, req, a.showProgress)
+	var damaged []admin.NodeDigest
+	r.VerifyResult, err = admin.Verify.Call(ctx, c, req, func(e admin.Event) {
+		if e.Damaged != nil {
+			damaged = append(damaged, *e.Damaged)
+		}
+		a.showProgress(e)
+	})
 	if admin.CodeOf(err) == admin.CodeUsage && strings.Contains(err.Error(), `"skip_lagged"`) {
 		r.VerifyResult, err = a.verifyOnOlderNode(ctx, c, req)
 	}
-	if err != nil {
+	repairs := req.RepairFrom != "" || req.RepairKeys // then the error may be that of the repair
+	if err != nil && (damaged == nil || repairs) {
 		return r, err
+	}
+	if err != nil {
+		note := "the verification ended early: " + err.Error()
+		r.VerifyResult = admin.VerifyResult{Nodes: damaged, Notes: []string{note}}
 	}
 	var after admin.ClusterStatus
 	if len(r.Compared()) < len(r.Nodes) {
 		took := time.Since(began)
-		if after, err = c.Status(ctx, false); err != nil {
+		after, err = c.Status(ctx, false)
+		// A damaged node stops, and no status changes a failure.
+		if outcome, _ := r.judge(nil); err != nil && outcome != outcomeFailed {
 			return r, fmt.Errorf("ask why some nodes were not compared: %w", err)
 		}
 		markSkipped(&r.VerifyResult, after.Nodes, took)

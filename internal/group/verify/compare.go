@@ -51,9 +51,11 @@ func Discrepancy(digests []admin.NodeDigest) string {
 // text of the error, because that is all that every release sends and passes on.
 func DamagedNodes(digests []admin.NodeDigest) (nodes []string) {
 	for _, d := range digests {
-		if strings.Contains(d.Error, kv.ErrCorrupt.Error()) {
+		if isDamaged(d) {
 			nodes = append(nodes, d.Node)
 		}
 	}
 	return nodes
 }
+
+func isDamaged(d admin.NodeDigest) bool { return strings.Contains(d.Error, kv.ErrCorrupt.Error()) }

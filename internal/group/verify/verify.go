@@ -204,6 +204,8 @@ func (v *Verifier) collectDigests(
 				c.waiting = slices.DeleteFunc(c.waiting, func(n string) bool { return n == node })
 				if d.Error == "" {
 					emit(admin.Event{Message: fmt.Sprintf("%s: digest %s of %d rows at %s", node, d.Digest, d.Rows, d.Position)})
+				} else if isDamaged(d) {
+					emit(admin.Event{Message: node + ": " + d.Error, Damaged: &d})
 				}
 			})
 		})

@@ -436,6 +436,9 @@ type Event struct {
 	Needs  *Consents `json:"needs,omitempty"`
 	// Keys is set, in place of a Message, in some events of [RestoreKeys].
 	Keys *KeyList `json:"listed_keys,omitempty"`
+	// Damaged is set in an event of [Verify] as soon as a node has found damage. That node stops,
+	// so if it runs the call, no result may follow.
+	Damaged *NodeDigest `json:"damaged,omitempty"`
 }
 
 // ValueOrZero returns *p, or the zero value if p is nil.
