@@ -26,5 +26,5 @@
 // again.
 //
 // If the configuration lists groups, the node reopens a group that fails, as the daemon does. Such
-// a failure appears only in the log and in replctl status, unless no group can start.
+// a failure, also at the start, appears only in the log and in replctl status.
 package server

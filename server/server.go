@@ -55,7 +55,8 @@ type Node struct {
 // start recovers as after a crash.
 //
 // Start does not wait for the other nodes or for an election; the calls of a [client.Client] do.
-// Only a node that joins a cluster waits, for replctl node add.
+// Only a node that joins a cluster waits, for replctl node add, and one with a damaged log, for a
+// peer that repairs it. A node that a restore has closed accepts clients only after that restore.
 //
 // If Start returns an error, the node has stopped. The error is like those of [Node.Wait], or the
 // cause of ctx if that has ended first.
@@ -80,7 +81,10 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	logger := cmp.Or(o.Logger, slog.Default())
 	warnOfUnusedCredentials(logger, file)
 
-	ctx, stop := context.WithCancel(ctx)
+	// The cause of ctx must not reach the node, which would act on it as on its own failure. It may
+	// be the ErrRemoved of another node.
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	unwatch := context.AfterFunc(ctx, stop)
 	ready := make(chan struct{})
 	password := new(atomic.Value)
 	password.Store(string(c.Client.Password))
@@ -96,10 +100,11 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	}, c)
 	n := &Node{client: clientOptions(c, password), done: make(chan struct{})}
 	go func() {
+		defer unwatch()
 		defer stop()
 		defer close(n.done)
 		defer aiofs.CloseIdle()
-		n.err = noteIfAbandoned(process.Run(ctx, c, load), c.Data)
+		n.err = noteIfAbandoned(process.Run(running, c, load), c.Data)
 	}()
 	select {
 	case <-ready:

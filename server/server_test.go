@@ -228,6 +228,18 @@ func TestStartFailsIfThePortForPeersIsInUse(t *testing.T) {
 	}
 }
 
+func TestCauseOfTheStopIsNoFailureOfTheNode(t *testing.T) {
+	for _, settings := range []string{"", "groups: [{name: one}, {name: two}]\n"} {
+		ctx, stop := context.WithCancelCause(t.Context())
+		n, err := server.Start(ctx, configure(t, settings, "a")[0].options())
+		cluster.Must(t, err)
+		stop(server.ErrRemoved) // of another node in the same errgroup
+		if err := n.Wait(); err != nil {
+			t.Errorf("with %q: %v", settings, err)
+		}
+	}
+}
+
 func TestStopDuringRecoveryLeavesNothingOpen(t *testing.T) {
 	a := configure(t, "limits: {stall: 30s}\n", "a")[0]
 	hung, release := a.hangAt("memory budget")

@@ -33,6 +33,11 @@ type groupSupervisor struct {
 
 func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 	c := d.config
+	if d.process.o.Embedded {
+		if err := checkPeerPort(c); err != nil {
+			return nil, err
+		}
+	}
 	if len(c.Groups) > 1 {
 		aligntick.Enable()
 	}
@@ -76,6 +81,23 @@ func newGroupSupervisor(d *daemon) (g *groupSupervisor, err error) {
 	return g, errors.Join(err, durable.MakeDir(privatefs.Default, c.Data))
 }
 
+// checkPeerPort returns an error if the groups cannot open their port. They would only log that,
+// and try again. The port does not stay open, because peers take it as a sign of life (R14).
+func checkPeerPort(c *config.Config) error {
+	for _, name := range c.GroupNames() {
+		group, _ := c.ForGroup(name) // cannot fail: name comes from this configuration
+		if len(group.OtherPeers()) == 0 {
+			continue
+		}
+		l, err := tcpListener(group.Listen)()
+		if err != nil {
+			return fmt.Errorf("listen for peers: %w", err)
+		}
+		return l.Close()
+	}
+	return nil
+}
+
 func (g *groupSupervisor) LogLimiter() *connlimit.LogLimiter { return g.logLimiter }
 
 // Ready returns a channel that is closed once every group has started or failed.
@@ -105,18 +127,10 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 		directoryDone <- err
 	}()
 	var all, tried sync.WaitGroup
-	firstErrs := make([]error, len(names))
 	for i, name := range names {
 		tried.Add(1)
-		var first sync.Once
-		onTried := func(err error) {
-			first.Do(func() {
-				firstErrs[i] = err
-				tried.Done()
-			})
-		}
 		all.Go(func() {
-			errs[i] = g.superviseGroup(ctx, name, onTried, addStopped)
+			errs[i] = g.superviseGroup(ctx, name, sync.OnceFunc(tried.Done), addStopped)
 			c, _ := g.parent.config.ForGroup(name) // cannot fail, as in superviseGroup
 			if g.parent.process.awaitRestart(ctx, errs[i], privatefs.Default, c.Data, c.Limits.Stall) {
 				g.parent.logger.Error("stopping all groups, so that a restart reopens one", "group", name)
@@ -125,20 +139,9 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 		})
 	}
 	tried.Wait()
-	// An embedding program learns that nothing has started, as it does without groups.
-	startFailed := g.parent.process.o.Embedded && !slices.Contains(firstErrs, nil)
-	if startFailed {
-		end()
-	} else {
-		close(g.ready)
-	}
+	close(g.ready)
 	all.Wait()
 	stopDirectory()
-	for i := range errs {
-		if startFailed && errs[i] == nil {
-			errs[i] = fmt.Errorf("group %s: %w", names[i], firstErrs[i])
-		}
-	}
 	removed := func(err error) bool { return errors.Is(err, node.ErrRemoved) }
 	if slices.ContainsFunc(errs, func(err error) bool { return !removed(err) }) {
 		// The node must still be restarted for its other groups.
@@ -147,13 +150,10 @@ func (g *groupSupervisor) Run(ctx context.Context) error {
 	return errors.Join(errors.Join(errs...), <-directoryDone, g.Close())
 }
 
-// superviseGroup keeps one group running. It calls tried after each attempt to open it, with the
-// error of one that has failed. It calls addStopped with 1 when the group will not be retried
-// automatically, and with -1 when an operator triggers a retry.
-func (g *groupSupervisor) superviseGroup(
-	ctx context.Context, name string, tried func(error), addStopped func(int64),
-) error {
-	defer tried(nil)
+// superviseGroup keeps one group running. It calls addStopped with 1 when the group will not be
+// retried automatically, and with -1 when an operator triggers a retry.
+func (g *groupSupervisor) superviseGroup(ctx context.Context, name string, tried func(), addStopped func(int64)) error {
+	defer tried()
 	logger := g.parent.logger.With("group", name)
 	load := func() (*config.Config, error) {
 		c, err := g.parent.load()
@@ -168,14 +168,14 @@ func (g *groupSupervisor) superviseGroup(
 		d.restores = g.restores[name].Load()
 		d.onRunning = func() {
 			g.MarkUp(name, d.member)
-			tried(nil)
+			tried()
 		}
 		return d
 	}
 	c, _ := g.parent.config.ForGroup(name) // cannot fail: name comes from this configuration
 	closed := func(why error) {
 		g.MarkDown(name, why)
-		tried(nil)
+		tried()
 	}
 	if c.Sharded() {
 		defer g.restores[name].Load().StartExpiry()()
@@ -216,8 +216,7 @@ func (g *groupSupervisor) superviseGroup(
 		return member.run(ctx, c, newDaemon, closed)
 	}, func(why error) {
 		logger.Error("group is not running", "error", why)
-		g.MarkDown(name, why)
-		tried(why)
+		closed(why)
 		if stopped = errors.Is(why, node.ErrRemoved) || MayStillWrite(why); stopped {
 			addStopped(1)
 		}

@@ -41,7 +41,7 @@ type Options struct {
 	// OnReady is called whenever a service manager would be told that the start is complete. It may
 	// be nil.
 	OnReady func()
-	// OnPassword gets the password of clients at each reload. May be nil.
+	// OnPassword gets the password of clients whenever a configuration takes effect. May be nil.
 	OnPassword func(string)
 	// Stop ends the context of [Process.Run]. A client's SHUTDOWN calls it.
 	Stop func()

@@ -53,9 +53,6 @@ func (d *daemon) reload(all *config.Config) (failed error) {
 		d.logger.Warn("the new password is not in force: clients need none until a restart")
 	}
 
-	if report := d.process.o.OnPassword; report != nil {
-		report(string(now.Client.Password)) // first, because its clients reconnect at once
-	}
 	if n := d.member.SetPasswords(server.Secret(now.Client.Password), server.Secret(now.Sentinel.Password)); n > 0 {
 		d.logger.Info("client password reloaded", "connections_closed", n)
 	}

@@ -8,6 +8,9 @@ import (
 // setEffectiveConfig records the settings that the node runs with.
 func (d *daemon) setEffectiveConfig(c *config.Config) {
 	d.effectiveConfig.Store(c)
+	if report := d.process.o.OnPassword; report != nil {
+		report(string(c.Client.Password)) // before it applies, because clients reconnect at once
+	}
 	password, users := c.LoginFingerprints()
 	d.offeredService.Store(&failover.Service{
 		Port:     c.Client.TCP != "",
