@@ -25,7 +25,7 @@ var connectionMutants = []Mutant{
 	{Name: "loop-misses-close-notify", Rule: "R25", Critical: true, File: "internal/redis/conn/loop_tls.go",
 		Find:    "c.end.Record(ending.InputClosed)",
 		Replace: "_ = ending.InputClosed", Layers: layers(sessionTests.only("TestCloseNotifyEndsWait"))},
-	{Name: "silent-standby-counts-as-dead", Rule: "R6", File: "internal/group/syncset/manager.go",
+	{Name: "one-suspicion-drops-standby", Rule: "R6", File: "internal/group/syncset/manager.go",
 		Find:    "&& !s.isLost(m)",
-		Replace: "&& !s.o.Suspected(m)", Layers: layers(nodeTests.only("TestStandbyDeath"))},
+		Replace: "&& !s.o.Suspected(m)", Layers: layers(nodeTests.only("TestSilentStandby"))},
 }
