@@ -213,7 +213,10 @@ func TestSecondNodeCannotUseTheSameDirectory(t *testing.T) {
 }
 
 func TestStartFailsIfThePortForPeersIsInUse(t *testing.T) {
-	for _, settings := range []string{"", "groups: [{name: one}, {name: two}]\n"} {
+	const shard = "  - {name: %s, slots: %s, nodes: [a, b, c], client: {tcp: %q}}\n"
+	shards := "slot_space: s\ngroups:\n" + fmt.Sprintf(shard, "one", "0-99", cluster.FreeAddr(t)) +
+		fmt.Sprintf(shard, "two", "100-16383", cluster.FreeAddr(t))
+	for _, settings := range []string{"", "groups: [{name: one}, {name: two}]\n", shards} {
 		a := configure(t, settings, "a", "b", "c")[0]
 		l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", a.addr)
 		cluster.Must(t, err)

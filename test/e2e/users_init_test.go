@@ -71,6 +71,30 @@ func TestRotateUserOfInit(t *testing.T) {
 	cluster.Must(t, c.Connect(b.OverSocket(c.User("app"))).Ping(t.Context()).Err())
 }
 
+func TestRotateWithFolder(t *testing.T) {
+	t.Parallel()
+	c := cluster.Initialized(t, harness.Spec{Init: harness.Init{Shards: 2}})
+	a, app := c.Node("a"), c.User("app")
+	dir, file := filepath.Join(t.TempDir(), "saved"), filepath.Join(t.TempDir(), "new")
+	cluster.Must(t, os.Mkdir(dir, 0o700))
+	runInInitFolder(t, c, "cp -R . "+dir)
+	password := func(dir string) string {
+		return strings.TrimSpace(read(t, filepath.Join(dir, "users", "app", "password")))
+	}
+	rotate := []string{"user", "rotate", "app", "--password-file", file, "--dir", dir}
+	replctlFails(t, a, "leave out --group", append(rotate, "--group", "g1")...)
+	repeatReplctl(t, a, rotate...)
+	if password(filepath.Join(dir, "before-rotation.1")) != app.Password {
+		t.Error("the former password was not kept")
+	}
+	repeatReplctl(t, a, append(rotate, "--finish")...)
+	if err := c.Connect(a.OverTLS(app)).Ping(t.Context()).Err(); !redis.IsAuthError(err) {
+		t.Errorf("with the former password: %v", err)
+	}
+	app.Password = password(dir)
+	cluster.Must(t, c.Connect(a.OverTLS(app)).Ping(t.Context()).Err())
+}
+
 func TestAddUserWithFolder(t *testing.T) {
 	t.Parallel()
 	c := cluster.Initialized(t, harness.Spec{Nodes: harness.Hot("a")})
