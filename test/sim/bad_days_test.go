@@ -95,7 +95,7 @@ func checkWritesContinue(t *testing.T, harm func(*badDay), longestPause time.Dur
 	return s
 }
 
-// pauseNearElection is the 11 s that the manual reports, and one more election.
+// pauseNearElection is 11 s, the longest pause that was seen, and one more election.
 const pauseNearElection = 18 * time.Second
 
 // checkMedianPause is [checkWritesContinue] for a round trip within 100 ms of Raft's election
