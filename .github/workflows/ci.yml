@@ -23,7 +23,7 @@ jobs:
         target: [lint, api-check, vet-macos, test, test-portable, test-integration, test-e2e]
     container:
       # Debian 12 has Redis 7.0, which the tests compare with.
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # The later tiers create network namespaces and mount loop devices and FUSE.
       options: --privileged --init --volume /dev:/dev
     steps:
@@ -35,6 +35,10 @@ jobs:
         uses: ./.github/actions/restore-go-cache
         with:
           target: ${{ matrix.target }}
+      - if: startsWith(matrix.target, 'test-')
+        uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - if: startsWith(matrix.target, 'test-')
         run: bash .ci/install
       - run: make ${{ matrix.target }} SHORT=1

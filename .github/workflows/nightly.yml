@@ -19,7 +19,7 @@ jobs:
     env:
       NIGHTLY: ${{ matrix.nightly }}
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --volume /dev:/dev
     steps:
       - uses: actions/checkout@v5
@@ -29,12 +29,15 @@ jobs:
       - uses: ./.github/actions/restore-go-cache
         with:
           target: test-e2e
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: bash .ci/run full
   mutants:
     runs-on: ubuntu-24.04
     timeout-minutes: 150 # the last mutant may run until twice the time of -for
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --volume /dev:/dev
     steps:
       - uses: actions/checkout@v5
@@ -44,12 +47,15 @@ jobs:
       - uses: ./.github/actions/restore-go-cache
         with:
           target: test-integration
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: bash .ci/install
       - run: make mutants MUTANTS='-for 60m'
   govulncheck:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     steps:
       - uses: actions/checkout@v5
       - run: GOFLAGS=-buildvcs=false go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...

@@ -25,7 +25,7 @@ jobs:
           fi
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true
           cache: false
       - run: sudo apt-get update && sudo apt-get install --yes podman

@@ -11,7 +11,10 @@ import (
 
 // GitHub has retired Node 20, on which the older versions of its actions run.
 func TestActionsRunOnNode24(t *testing.T) {
-	first := map[string]int{"checkout": 5, "setup-go": 6, "cache": 5, "upload-artifact": 6, "download-artifact": 7, "attest": 4}
+	first := map[string]int{
+		"checkout": 5, "setup-go": 6, "setup-node": 5, "cache": 5,
+		"upload-artifact": 6, "download-artifact": 7, "attest": 4,
+	}
 	workflows, _ := filepath.Glob("../../.github/workflows/*.yml")
 	actions, _ := filepath.Glob("../../.github/actions/*/action.yml")
 	if len(workflows) == 0 {
