@@ -81,7 +81,7 @@ install: build ## binaries, manual pages, completion and the systemd units (PREF
 	done
 
 # A build tool, not a dependency of the product.
-NFPM := go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.45.2
+NFPM := go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 PACKAGE_VERSION ?= $(VERSION)
 # The time of all files in a package: that of the commit, which git archive also gives its files.
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || date -r CHANGELOG.md +%s)
@@ -205,7 +205,7 @@ $(OTHER_SERVERS):
 
 .PHONY: test-others
 test-others: $(OTHER_SERVERS) ## Redis 6.2 to 8.8, Valkey 9.1 and redis-commander, which micromamba and npm install below bin/
-	npm install --prefix bin/others --ignore-scripts --no-audit --no-fund redis-commander@0.9.0
+	npm install --prefix bin/others --ignore-scripts --no-audit --no-fund redis-commander@1.0.2
 	COMMANDER=1 PATH="$(CURDIR)/bin/others/node_modules/.bin:$$PATH" go test $(ALL_TIERS) -count 1 ./test/migration -run TestCommander
 	OTHERS='$(addsuffix /bin,$^)' go test $(ALL_TIERS) -count 1 -timeout 20m ./test/migration -run TestOtherServers
 	NEWER=$(CURDIR)/bin/others/redis-server@7.4/bin/redis-server go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestNewer/7.4
@@ -214,8 +214,7 @@ test-others: $(OTHER_SERVERS) ## Redis 6.2 to 8.8, Valkey 9.1 and redis-commande
 	REDIS8=$(CURDIR)/bin/others/redis-server@8.8/bin/redis-server VALKEY9=$(CURDIR)/bin/others/valkey-server@9.1/bin/valkey-server \
 		go test $(ALL_TIERS) -count 1 ./internal/redis/server -run TestCurrentServers
 
-# Version 3.37 needs Node.js 22.
-AZURITE := bin/tools/azurite@3.35.0/node_modules/.bin/azurite-blob
+AZURITE := bin/tools/azurite@3.38.0/node_modules/.bin/azurite-blob
 
 $(AZURITE): bin/tools/%/node_modules/.bin/azurite-blob:
 	npm install --prefix bin/tools/$* --ignore-scripts --no-audit --no-fund $*
@@ -240,17 +239,18 @@ mutants: ## run the mutation tests in test/mutants (MUTANTS='-run commit' for so
 	go run ./tools/mutants $(or $(MUTANTS),-o test/mutants/RESULTS.md)
 
 # Pinned tools that are not dependencies of the module.
-GOLANGCI_LINT := bin/tools/golangci-lint@2.12.2/bin/golangci-lint
+GOLANGCI_LINT := bin/tools/golangci-lint@2.16.0/bin/golangci-lint
 ACTIONLINT    := bin/tools/actionlint@1.7.12/bin/actionlint
-APIDIFF       := bin/tools/apidiff@0.0.0-20261009195045-ca0d7ba23607/bin/apidiff
+APIDIFF       := bin/tools/apidiff@0.0.0-20261211212107-2c960c75c82f/bin/apidiff
 tool_version   = $(lastword $(subst @, ,$(@D:/bin=)))
 go_install     = GOBIN=$(CURDIR)/$(@D) go install $(1)@v$(tool_version)
 
-# Compiling the linters takes minutes, so conda-forge's builds are used where micromamba is present.
+# Compiling a tool takes minutes, so conda-forge's builds are used where micromamba is present.
 conda_install = command -v micromamba && micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge $(1) $(@F)=$(tool_version)
 
+# It refuses a module that is newer than the Go that built it, as conda-forge's build does.
 $(GOLANGCI_LINT):
-	$(conda_install) || $(call go_install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint)
+	$(call go_install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint)
 $(ACTIONLINT):
 	$(conda_install) || $(call go_install,github.com/rhysd/actionlint/cmd/actionlint)
 $(APIDIFF):

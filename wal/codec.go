@@ -86,6 +86,7 @@ func (c *compressor) compress(raw []byte) []byte {
 		}
 		return out
 	default:
+		//lint:ignore SA1019 S2 is part of the log's format
 		out = s2.Encode(c.scratch[:cap(c.scratch)], raw)
 	}
 	if cap(out) > cap(c.scratch) && cap(out) <= 2*s2.MaxEncodedLen(DefaultFrameBytes) {

@@ -26,6 +26,7 @@ func encodeLarge(dst, raw []byte) []byte {
 	scratch := make([]byte, s2.MaxEncodedLen(min(compressChunkBytes, len(raw))))
 	for done := 0; done < len(raw); {
 		n := min(compressChunkBytes, len(raw)-done)
+		//lint:ignore SA1019 S2 is part of the log's format
 		b := s2.Encode(scratch, raw[done:done+n])
 		_, length := binary.Uvarint(b)
 		b = b[length:]

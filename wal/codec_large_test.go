@@ -50,6 +50,7 @@ func TestLargePayloadIsS2Compatible(t *testing.T) {
 		if got, err := s2.Decode(nil, out); err != nil || !bytes.Equal(got, raw) {
 			t.Fatalf("seed %d: another decoder does not read it: %v", seed, err)
 		}
+		//lint:ignore SA1019 S2 is part of the log's format
 		for name, stored := range map[string][]byte{"in pieces": out, "in one piece": s2.Encode(nil, raw), "better": s2.EncodeBetter(nil, raw), "snappy": s2.EncodeSnappy(nil, raw)} {
 			got, err := decodeLarge(Header{}, stored, make([]byte, len(raw)))
 			if err != nil || !bytes.Equal(got, raw) {
@@ -66,6 +67,7 @@ func TestLargePayloadIsS2Compatible(t *testing.T) {
 // output.
 func FuzzDecodeOperations(f *testing.F) {
 	for n := range uint64(8) {
+		//lint:ignore SA1019 S2 is part of the log's format
 		seed.Add(f, s2.Encode(nil, mixedPayload(n, 3000)))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -118,6 +118,7 @@ func CheckKeyFile(file string) error {
 
 // GenerateKey returns the content of a new key file, and its public key.
 func GenerateKey() (content []byte, public string, err error) {
+	//lint:ignore SA1019 the released versions accept only X25519 keys
 	id, err := age.GenerateX25519Identity()
 	if err != nil {
 		return nil, "", err

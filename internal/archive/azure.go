@@ -17,7 +17,6 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/policy"
 	"github.com/Azure/azure-sdk-for-go/sdk/azcore/streaming"
-	// Stay at azblob 1.8.0 if possible: later versions link Apache Arrow, which nothing here uses.
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/bloberror"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
@@ -64,8 +63,7 @@ func azureOptions(transport http.RoundTripper) *container.ClientOptions {
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 		// The pauses grow exponentially, as Azure asks of a throttled client, to about 6 s in all.
-		Retry:           policy.RetryOptions{MaxRetries: 5, RetryDelay: 100 * time.Millisecond},
-		PerCallPolicies: []policy.Policy{startFrom{}},
+		Retry: policy.RetryOptions{MaxRetries: 5, RetryDelay: 100 * time.Millisecond},
 	}}
 }
 
@@ -181,12 +179,11 @@ func (s *azureService) stat(ctx context.Context, key string) (ObjectInfo, error)
 
 // list follows the markers of the pages. A page may be empty although more follow.
 func (s *azureService) list(ctx context.Context, prefix, after string, fn func(ObjectInfo) error) error {
+	options := container.ListBlobsFlatOptions{Prefix: new(s.at.prefix + prefix), MaxResults: new(azurePage)}
 	if after > prefix {
-		ctx = context.WithValue(ctx, startFrom{}, s.at.prefix+after)
+		options.StartFrom = new(s.at.prefix + after)
 	}
-	pages := s.login.client.NewListBlobsFlatPager(&container.ListBlobsFlatOptions{
-		Prefix: new(s.at.prefix + prefix), MaxResults: new(azurePage),
-	})
+	pages := s.login.client.NewListBlobsFlatPager(&options)
 	for pages.More() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
@@ -212,19 +209,6 @@ func (s *azureService) list(ctx context.Context, prefix, after string, fn func(O
 		}
 	}
 	return nil
-}
-
-// startFrom is the context key of the first name of a listing, and the policy that adds that name
-// to the requests. The library has an option for it, but does not send it.
-type startFrom struct{}
-
-// Do implements [policy.Policy].
-func (startFrom) Do(request *policy.Request) (*http.Response, error) {
-	raw := request.Raw()
-	if name, ok := raw.Context().Value(startFrom{}).(string); ok {
-		addQuery(raw.URL, url.Values{"startFrom": {name}})
-	}
-	return request.Next()
 }
 
 // renew changes the blob's metadata, and with that its time of modification.

@@ -175,9 +175,10 @@ func (tm *activeTerm) follow(ctx context.Context, m migrationMark) {
 }
 
 // permanentError wraps an error that a retry would not fix.
-type permanentError struct{ error }
+type permanentError struct{ cause error }
 
-func (e *permanentError) Unwrap() error { return e.error }
+func (e *permanentError) Error() string { return e.cause.Error() }
+func (e *permanentError) Unwrap() error { return e.cause }
 
 func (tm *activeTerm) followOnce(ctx context.Context, m migrationMark) error {
 	if err := tm.undoInterruptedCutOver(ctx, m); err != nil {

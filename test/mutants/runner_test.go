@@ -12,7 +12,7 @@ import (
 
 // tiny is a minimal module whose tests are named after their outcomes.
 var tiny = map[string]string{
-	"go.mod": "module tiny\n\ngo 1.26\n",
+	"go.mod": "module tiny\n\ngo 1.27\n",
 	"tiny.go": `package tiny
 
 func Add(x, y int) int { return x + y }

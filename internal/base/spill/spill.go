@@ -79,6 +79,7 @@ type extent struct {
 }
 
 func (f *File) appendBlock(previous extent, data []byte) (extent, error) {
+	//lint:ignore SA1019 the log needs S2 anyway
 	b := append(f.block[:headerSize], s2.Encode(f.block[headerSize:], data)...)
 	binary.LittleEndian.PutUint64(b[8:], uint64(previous.offset))
 	binary.LittleEndian.PutUint32(b[16:], previous.size)

@@ -11,7 +11,7 @@ import (
 
 // reviewedGo is the release of Go whose crypto/tls is known to refer to its input only through the
 // fields in [input]. Review how it reads records before you change it.
-const reviewedGo = "go1.26"
+const reviewedGo = "go1.27"
 
 // inputChunk is more than twice as long as a record, so a bytes.Buffer never outgrows it.
 type inputChunk [40 << 10]byte

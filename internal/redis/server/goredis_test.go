@@ -57,8 +57,8 @@ func TestGoRedis(t *testing.T) {
 			t.Fatalf("a conflicting transaction: %v", err)
 		}
 		keys := map[string]bool{}
-		for it := rdb.Scan(ctx, 0, "*", 1).Iterator(); it.Next(ctx); {
-			keys[it.Val()] = true
+		for key := range rdb.Scan(ctx, 0, "*", 1).Iterator().Vals(ctx) {
+			keys[key] = true
 		}
 		if len(keys) != 3 {
 			t.Fatalf("scanned %v", keys)

@@ -1,6 +1,6 @@
 module repld/tools/bench/om
 
-go 1.26.8
+go 1.27.0
 
 require github.com/redis/rueidis v1.0.19
 

@@ -2,9 +2,8 @@ package document
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"iter"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Document is normalized text, and the edits that have been planned for it. Its values keep showing

@@ -1,10 +1,9 @@
 package jsonpath
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 func (p *parser) or() condition {
