@@ -2,11 +2,15 @@ package etcdstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 )
 
 // lazyClient holds the etcd client, which is created on first use. Creating a client with
@@ -27,9 +31,35 @@ const (
 )
 
 func (s *Store) config(ctx context.Context) clientv3.Config {
-	return clientv3.Config{
+	config := clientv3.Config{
 		Endpoints: s.o.Endpoints, Username: s.o.Username, Password: s.o.Password, TLS: s.o.TLS, Context: ctx, Logger: zap.NewNop(),
 		DialTimeout: s.o.Timeout, DialKeepAliveTime: pingInterval, DialKeepAliveTimeout: pingTimeout,
+	}
+	if config.Username != "" {
+		config.DialOptions = []grpc.DialOption{grpc.WithChainUnaryInterceptor(loginWithoutToken(config))}
+	}
+	return config
+}
+
+// loginWithoutToken repeats a login on a new connection if etcd has refused it for its token. The
+// client sends its former token even with a login, and etcd 3.4 checks that first. The client would
+// then never log in again after a restart of etcd.
+func loginWithoutToken(config clientv3.Config) grpc.UnaryClientInterceptor {
+	config.Username, config.Password = "", ""
+	return func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+		err := invoke(ctx, method, request, reply, conn, options...)
+		_, isLogin := request.(*etcdserverpb.AuthenticateRequest)
+		if !isLogin || !errors.Is(rpctypes.Error(err), rpctypes.ErrInvalidAuthToken) {
+			return err
+		}
+		anonymous := config
+		anonymous.Context = ctx
+		client, err := clientv3.New(anonymous)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return client.ActiveConnection().Invoke(ctx, method, request, reply, options...)
 	}
 }
 

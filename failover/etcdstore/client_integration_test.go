@@ -59,6 +59,25 @@ func TestLoginWhenEtcdIsBack(t *testing.T) {
 	}
 }
 
+// etcd forgets a login when it restarts. Setting the same password again has that effect too, and
+// does not depend on what etcd replays from its log.
+func TestForgottenLoginIsRepeated(t *testing.T) {
+	s := startEtcd(t)
+	s.enableAuth("root", "secret")
+	st := s.open("/token")
+	defer st.Close()
+	client, err := st.client(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := client.UserChangePassword(t.Context(), "root", "secret"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := st.CompareAndSet(t.Context(), 0, tokentest.Next(1, "a")); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestPasswordChanged checks that a store works after SetPassword, even if the old password is no
 // longer valid.
 func TestPasswordChanged(t *testing.T) {
