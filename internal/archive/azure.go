@@ -63,8 +63,21 @@ func azureOptions(transport http.RoundTripper) *container.ClientOptions {
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 		// The pauses grow exponentially, as Azure asks of a throttled client, to about 6 s in all.
-		Retry: policy.RetryOptions{MaxRetries: 5, RetryDelay: 100 * time.Millisecond},
+		Retry:           policy.RetryOptions{MaxRetries: 5, RetryDelay: 100 * time.Millisecond},
+		PerCallPolicies: []policy.Policy{azureVersion("2026-06-06")},
 	}}
+}
+
+// azureVersion is the policy that asks for a version of the service's API. The library asks for the
+// newest, which reaches some regions and clouds only later, and which nothing here needs.
+type azureVersion string
+
+// Do implements [policy.Policy].
+func (v azureVersion) Do(request *policy.Request) (*http.Response, error) {
+	header := request.Raw().Header
+	//lint:ignore SA1008 the library spells it so, and another spelling would add a second header
+	header["x-ms-version"] = []string{string(v)}
+	return request.Next()
 }
 
 func (s *azureService) blob(key string) *blockblob.Client {

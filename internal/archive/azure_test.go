@@ -79,6 +79,24 @@ func TestAzureListingStartsAtKeyAndPassesEmptyPages(t *testing.T) {
 	}
 }
 
+// An update of the library must not raise the version, because a region may not have it yet.
+func TestAzureAsksForOneVersion(t *testing.T) {
+	setTestKeys(t)
+	var versions []string
+	s := openAzure(t, handlerTransport(func(w http.ResponseWriter, r *http.Request) {
+		for name, values := range r.Header {
+			if strings.EqualFold(name, "x-ms-version") {
+				versions = append(versions, values...)
+			}
+		}
+		fmt.Fprint(w, blobPage(""))
+	}))
+	listKeys(t, s, "", "")
+	if got := strings.Join(versions, " "); got != "2026-06-06" {
+		t.Errorf("asked for %q", got)
+	}
+}
+
 func TestAzureRefusesUnusableListings(t *testing.T) {
 	setTestKeys(t)
 	hierarchical := strings.Replace(blobPage("", "at/k"),

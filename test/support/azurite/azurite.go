@@ -43,7 +43,7 @@ func Start(t testing.TB) *Server {
 	s.endpoint = addr + "/" + account
 
 	cmd := exec.Command(program, "--blobHost", host, "--blobPort", port,
-		"--disableTelemetry", "--inMemoryPersistence", "--skipApiVersionCheck", "--silent")
+		"--disableTelemetry", "--inMemoryPersistence", "--silent")
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "AZURITE_ACCOUNTS="+account+":"+s.Key)
 	proctest.Start(t, cmd)
