@@ -180,6 +180,7 @@ func testCutOffNode(t *testing.T, role string) {
 	p.match("CLUSTER INFO", `state:ok.*pfail:16384`)
 	time.Sleep(5 * time.Second)
 	p.match("CLUSTER NODES", `master,fail .* 0-16383\n.*myself,slave`)
+	p.match("CLUSTER SHARDS", `endpoint `+either+` role master replication-offset :\d+ health online`)
 	p.match("CLUSTER INFO", `state:fail.*slots_fail:16384`)
 	expectDown(1)
 	p.match("INCR k", movedTo(either))

@@ -140,11 +140,23 @@ func (t *Topology) WriteSlots(w *resp.Writer) {
 	}
 }
 
-// WriteShards implements CLUSTER SHARDS.
+// seesMajority reports whether more than half of the shards serve, as far as this node knows.
+func (t *Topology) seesMajority() bool {
+	serving := 0
+	for _, s := range t.assigned() {
+		if s.Master.Health != slots.Failed {
+			serving++
+		}
+	}
+	return 2*serving > len(t.shards)
+}
+
+// WriteShards implements CLUSTER SHARDS. As in Redis, only a node that sees a majority calls a
+// master failed. Any other may itself be cut off, and go-redis sends nothing to a failed master.
 func (t *Topology) WriteShards(w *resp.Writer) {
 	text := func(name, value string) { w.BulkString(name); w.BulkString(value) }
 	number := func(name string, value int64) { w.BulkString(name); w.Int(value) }
-	shards := t.assigned()
+	shards, certain := t.assigned(), t.seesMajority()
 	w.Array(len(shards))
 	for _, s := range shards {
 		ranges, nodes, offsets := s.Slots.Ranges(), s.Nodes(), t.offsets(s.Group)
@@ -161,6 +173,9 @@ func (t *Topology) WriteShards(w *resp.Writer) {
 			role := "replica"
 			if i == 0 {
 				role = "master"
+				if !certain {
+					n.Health = slots.Online
+				}
 			}
 			w.Map(7)
 			text("id", n.ID)
