@@ -248,7 +248,7 @@ go_install     = GOBIN=$(CURDIR)/$(@D) go install $(1)@v$(tool_version)
 # Compiling a tool takes minutes, so conda-forge's builds are used where micromamba is present.
 conda_install = command -v micromamba && micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge $(1) $(@F)=$(tool_version)
 
-# It refuses a module that is newer than the Go that built it, as conda-forge's build does.
+# conda-forge builds golangci-lint with an older Go, so that build refuses this module.
 $(GOLANGCI_LINT):
 	$(call go_install,github.com/golangci/golangci-lint/v2/cmd/golangci-lint)
 $(ACTIONLINT):
