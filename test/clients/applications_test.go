@@ -13,7 +13,7 @@ import (
 //
 // Faults: P1 (SIGKILL of the active under sessions, locks and rate limits)
 func TestApplications(t *testing.T) {
-	apps := map[string][]string{"connect-redis": npm(t, "session.cjs"), "Socket.IO": npm(t, "socketio.cjs"), "redsync": golang(t, "redsync"), "redis_rate": golang(t, "redis_rate")}
+	apps := map[string][]string{"connect-redis": npm(t, "session.mjs"), "Socket.IO": npm(t, "socketio.cjs"), "redsync": golang(t, "redsync"), "redis_rate": golang(t, "redis_rate")}
 	c, home := startForwardingCluster(t)
 	all := counters{}
 	for name, argv := range apps {

@@ -1,9 +1,9 @@
 // express-session in connect-redis, over the socket of one node: one visitor, whose session counts the requests.
-const { RedisStore } = require("connect-redis");
-const session = require("express-session");
-const { createClient } = require("redis");
-const http = require("http");
-const { run } = require("./run.cjs");
+import { RedisStore } from "connect-redis";
+import session from "express-session";
+import { createClient } from "redis";
+import http from "node:http";
+import { run } from "./run.cjs";
 const client = createClient({ socket: { path: run.name } });
 client.on("error", run.note);
 const withSession = session({ store: new RedisStore({ client }), secret: "s", resave: false, saveUninitialized: false });
@@ -26,4 +26,5 @@ const visit = async () => {
   cookie = cookie || res.headers.get("set-cookie").split(";")[0];
   return text;
 };
-client.connect().then(() => server.listen(0, "127.0.0.1", () => run.loop(visit, () => client.destroy())));
+await client.connect();
+server.listen(0, "127.0.0.1", () => run.loop(visit, () => client.destroy()));
