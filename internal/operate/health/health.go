@@ -38,6 +38,7 @@ func Judge(s admin.ClusterStatus) Verdict {
 	silent := silentNodes(s)
 	active := activeOf(s)
 	cutOff := cutOffStandby(s)
+	unheard := admin.ValueOrZero(active.Failover).Suspects
 	switch {
 	case s.LacksActive():
 		return Verdict{NoActive, DescribeMissingActive(s)}
@@ -63,6 +64,10 @@ func Judge(s admin.ClusterStatus) Verdict {
 		return Verdict{NodeDown, but + "nodes " + strings.Join(silent, ", ") + " do not answer"}
 	case cutOff != "":
 		return Verdict{NodeDown, but + "node " + cutOff + " does not replicate from " + s.Active}
+	case len(unheard) > 0:
+		// A witness has no stream, so only this shows that the active lacks its vote.
+		names := strings.Join(unheard, ", ")
+		return Verdict{NodeDown, but + s.Active + " receives no heartbeats from " + names}
 	case slices.ContainsFunc(s.Nodes, isPaused):
 		return Verdict{Paused, but + "automatic failover is paused"}
 	case hasAlarm(s):
@@ -74,21 +79,33 @@ func Judge(s admin.ClusterStatus) Verdict {
 // DescribeMissingActive allows for an active that serves, but that the reporting node cannot reach.
 // An operator who took that one for dead might force a promotion.
 func DescribeMissingActive(s admin.ClusterStatus) string {
-	sentence := "there is no active node: writes are refused"
+	if active, standby := FindCutOffActive(s); active != "" {
+		return "the active " + active + " does not answer this node, but " + standby + " replicates from it"
+	}
+	if slices.ContainsFunc(s.Nodes, isSilentDataNode) {
+		return "no active node answers: writes are refused, unless the active is only cut off from this node"
+	}
+	return "there is no active node: writes are refused"
+}
+
+// FindCutOffActive returns an active that does not answer the reporting node, and another node that
+// still replicates from it. Both are "" if there is no such pair.
+func FindCutOffActive(s admin.ClusterStatus) (active, standby string) {
 	for _, silent := range s.Nodes {
-		if silent.Error == "" || silent.Role == admin.RoleWitness {
+		if !isSilentDataNode(silent) {
 			continue
 		}
 		for _, n := range s.Nodes {
 			streams := n.Link == "stream" && n.Source == silent.Node && n.Holder == silent.Node
 			if streams && n.Epoch == s.Epoch && n.Node != s.ReportedBy {
-				return "the active " + silent.Node + " does not answer this node, but " + n.Node + " replicates from it"
+				return silent.Node, n.Node
 			}
 		}
-		sentence = "no active node answers: writes are refused, unless the active is only cut off from this node"
 	}
-	return sentence
+	return "", ""
 }
+
+func isSilentDataNode(n admin.NodeStatus) bool { return n.Error != "" && n.Role != admin.RoleWitness }
 
 // IsUnableToServe reports whether n is an active in the condition [CannotServe].
 func IsUnableToServe(n admin.NodeStatus) bool {

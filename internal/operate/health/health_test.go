@@ -56,6 +56,10 @@ func withCutOffStandby(s *admin.ClusterStatus) {
 	s.Nodes = append(s.Nodes, admin.NodeStatus{Node: "c", Role: admin.RoleStandby, Link: "connecting"})
 }
 
+func suspectsWitness(s *admin.ClusterStatus) {
+	s.Nodes[0].Failover = &admin.FailoverStatus{Suspects: []string{"w"}}
+}
+
 func asynchronous(s *admin.ClusterStatus) {
 	s.Sync = wal.SyncSet{}
 	s.Nodes[0].Standbys[0].InSync = false
@@ -86,6 +90,7 @@ func TestVerdictNamesTheCondition(t *testing.T) {
 		"one of two standbys left":  {[]change{degraded}, "serving, but an alarm needs attention"},
 		"only the active reaches b": {[]change{silent(1)}, "serving, but node b does not answer"},
 		"only a does not reach c":   {[]change{withCutOffStandby}, "serving, but node c does not replicate from a"},
+		"only a does not reach w":   {[]change{suspectsWitness}, "serving, but a receives no heartbeats from w"},
 		"reporter is cut off":       {[]change{silent(1), silent(2)}, "serving, but nodes b, w do not answer"},
 		"witness down":              {[]change{silent(2), blocked}, "serving, but no node would take over if a failed"},
 		"full disk on a standby":    {[]change{diskFull(1)}, "serving, but an alarm needs attention"},
