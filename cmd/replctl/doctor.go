@@ -148,7 +148,7 @@ func diagnosisText(w io.Writer, d diagnosis) {
 	if len(d.Findings) == 0 {
 		end = append(end, "no problems found")
 	}
-	if len(d.Successors) > 0 {
+	if d.Active != "" && len(d.Successors) > 0 {
 		end = append(end, fmt.Sprintf("if %s failed now, %s would take over", d.Active, strings.Join(d.Successors, " or ")))
 	}
 	if len(end) > 0 {

@@ -383,8 +383,14 @@ func (e *diagnosis) checkBackups() {
 // checkTakeOver reports the failover forecast of the status (R18).
 func (e *diagnosis) checkTakeOver() {
 	t, missing := e.st.TakeOver, health.DescribeMissingActive(e.st)
+	cutOff, standby := health.FindCutOffActive(e.st)
 	switch {
 	case len(e.st.Nodes) < 2 && e.st.Active != "" || t == nil:
+	case e.st.Active == "" && cutOff != "":
+		// While that active serves, no election comes, and a promotion is the wrong remedy.
+		fix := fmt.Sprintf("run replctl status on %s; if %s is the active there, "+
+			"repair the network between it and this node", standby, cutOff)
+		e.addFinding("", "no-active", fix, "%s", missing)
 	case e.st.Active == "" && len(e.st.Remedies) > 0:
 		e.addFinding("", "no-active", strings.Join(e.st.Remedies, "; or "), "%s",
 			strings.Join(append([]string{missing}, t.Why...), "; "))

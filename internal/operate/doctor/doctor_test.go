@@ -147,3 +147,19 @@ func TestSilentActiveMayOnlyBeCutOff(t *testing.T) {
 		t.Errorf("%+v", found)
 	}
 }
+
+func TestActiveWithAStandbyNeedsNoElection(t *testing.T) {
+	st, all := healthy()
+	st.Active, st.ReportedBy = "", "c"
+	st.TakeOver = &admin.TakeoverForecast{Enabled: true, Successors: []string{"b"}}
+	st.Nodes[0] = admin.NodeStatus{Node: "a", Error: "timeout"}
+	b := &st.Nodes[1]
+	b.Link, b.Source, b.Holder, b.Epoch = "stream", "a", "a", st.Epoch
+	found := Diagnose(st, all)
+	namesNetwork := func(f admin.Finding) bool {
+		return f.Subject == "no-active" && strings.Contains(f.Fix, "repair the network")
+	}
+	if !slices.ContainsFunc(found, namesNetwork) {
+		t.Errorf("%+v", found)
+	}
+}
