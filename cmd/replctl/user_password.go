@@ -57,7 +57,7 @@ func (a *app) userRotateCmd() *cobra.Command {
 			if folderOnly && dir == "" {
 				return usageError("--folder-only needs --dir")
 			}
-			if dir != "" && a.group != "" && !folderOnly {
+			if dir != "" && a.group != "" {
 				return usageError("the folder has one password for all groups: leave out --group or --dir")
 			}
 			r := rotation{file: file, dir: dir, finish: finish}
@@ -136,7 +136,8 @@ func (a *app) rotate(ctx context.Context, r rotation) error {
 	if r.folder != nil {
 		return a.updatePasswordFiles(r, "only the cluster's name shows that "+r.dir+" belongs to this cluster")
 	}
-	if !r.finish {
+	// With one group's password, the folder would lock the application out of the other groups.
+	if !r.finish && !r.Partial {
 		fmt.Fprintf(a.err, "to update the folder of replctl init, run this there:\n  %s\n", commandLine{
 			"replctl", "user", "rotate", r.User, "--password-file", r.file, "--dir", "FOLDER", "--folder-only",
 		})

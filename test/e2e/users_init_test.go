@@ -83,6 +83,11 @@ func TestRotateWithFolder(t *testing.T) {
 	}
 	rotate := []string{"user", "rotate", "app", "--password-file", file, "--dir", dir}
 	replctlFails(t, a, "leave out --group", append(rotate, "--group", "g1")...)
+	replctlFails(t, a, "leave out --group", append(rotate, "--group", "g1", "--folder-only")...)
+	partial := repeatReplctl(t, a, "user", "rotate", "app", "--password-file", file, "--group", "g1")
+	if !strings.Contains(partial, "with --finish") || strings.Contains(partial, "--folder-only") {
+		t.Errorf("after a rotation in one group:\n%s", partial)
+	}
 	repeatReplctl(t, a, rotate...)
 	if password(filepath.Join(dir, "before-rotation.1")) != app.Password {
 		t.Error("the former password was not kept")
