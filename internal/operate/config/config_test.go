@@ -239,6 +239,25 @@ func TestWithoutSecrets(t *testing.T) {
 	}
 }
 
+func TestEtcdPasswordMustBeUTF8(t *testing.T) {
+	password := filepath.Join(t.TempDir(), "password")
+	file := write(t, `{cluster: x, node: a, data: /d, token: {store: etcd,
+		etcd: {endpoints: ["https://h:1"], user: u, password_file: "`+password+`"}}}`)
+	load := func(text string) error {
+		if err := os.WriteFile(password, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := config.Load(config.LoadOptions{File: file})
+		return err
+	}
+	if err := load("caf\xe9\n"); err == nil || !strings.Contains(err.Error(), "not UTF-8") {
+		t.Errorf("Latin-1: %v", err)
+	}
+	if err := load("café\n"); err != nil {
+		t.Errorf("UTF-8: %v", err)
+	}
+}
+
 // Print includes every field of a peer.
 func TestPrintPeers(t *testing.T) {
 	load := func(text string) *config.Config {

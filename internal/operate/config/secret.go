@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"unicode/utf8"
 
 	"repld/internal/base/secret"
 	"repld/internal/base/textfile"
@@ -51,6 +52,11 @@ func (c *Config) readSecrets(p *problems, given Secret) {
 	c.Sentinel.Password = Secret(password("sentinel.password_file", c.Sentinel.PasswordFile))
 	if c.Token.Store == StoreEtcd {
 		c.Token.Etcd.Password = password("token.etcd.password_file", c.Token.Etcd.PasswordFile)
+		// etcd's client cannot send it, which would otherwise show only at the next promotion.
+		if !utf8.ValidString(c.Token.Etcd.Password) {
+			c.reportError(p, "token.etcd.password_file", "the password is not UTF-8, which etcd requires: "+
+				"set another with etcdctl user passwd, and write it to %s", c.Token.Etcd.PasswordFile)
+		}
 	}
 	if c.Client.ACLFile != "" {
 		text, err := readSecret(c.Client.ACLFile, maxACLFile)
