@@ -84,7 +84,8 @@ type allGroups struct {
 	*app
 	ctx     context.Context
 	groups  []string
-	endless bool // the command runs until it is interrupted
+	endless bool           // the command runs until it is interrupted
+	results map[string]any // by group, after [allGroups.sections]
 }
 
 // withoutGroup handles a command that has returned needed.
@@ -176,21 +177,42 @@ func (g *allGroups) runFor(a *app, group string) int {
 }
 
 // sections prints each group's result under a heading, or under its name in JSON and YAML. It
-// returns the exit codes.
-func (g *allGroups) sections() (codes []int) {
-	results := map[string]any{}
-	for _, group := range g.groups {
+// returns the exit codes. A group that yields its [turn] gets a second heading after all others.
+func (g *allGroups) sections() []int {
+	g.results = map[string]any{}
+	codes := make([]int, len(g.groups))
+	var resumers []func()
+	for i, group := range g.groups {
+		g.printHeading(group)
 		errs := g.terminal
-		if g.format == formatTable {
-			fmt.Fprintf(g.out, "group %s:\n", group)
-		} else {
+		if g.format != formatTable {
 			errs = &prefixWriter{to: errs, prefix: group + ": ", lock: new(sync.Mutex)}
 		}
 		a := g.appFor(g.rawOut, errs)
-		a.byGroup = results
-		codes = append(codes, g.runFor(a, group))
+		a.byGroup = g.results
+		a.turn = newTurn()
+		exited := make(chan int)
+		go func() { exited <- g.runFor(a, group) }()
+		select {
+		case codes[i] = <-exited:
+		case <-a.turn.yielded:
+			resumers = append(resumers, func() {
+				g.printHeading(group)
+				a.turn.resume()
+				codes[i] = <-exited
+			})
+		}
 	}
-	return append(codes, g.reportError(g.emit(results, func(io.Writer) {})))
+	for _, resume := range resumers {
+		resume()
+	}
+	return append(codes, g.reportError(g.emit(g.results, func(io.Writer) {})))
+}
+
+func (g *allGroups) printHeading(group string) {
+	if g.format == formatTable {
+		fmt.Fprintf(g.out, "group %s:\n", group)
+	}
 }
 
 // inSections is sections with the worst exit code.
@@ -200,14 +222,24 @@ func (g *allGroups) inSections() int { return slices.Max(g.sections()) }
 func (g *allGroups) verify() int {
 	codes := g.sections()
 	worst := slices.Max(codes)
-	var names []string
+	var names, skipped []string
 	for i, group := range g.groups {
 		if codes[i] == worst {
 			names = append(names, group)
 		}
+		report, _ := g.results[group].(verifyReport) // there is none after an error
+		for _, n := range report.Nodes {
+			if n.Skipped {
+				skipped = append(skipped, n.Node+" in "+group)
+			}
+		}
+	}
+	verdict := verifyWord(worst) + ", for " + joinNames(names)
+	if len(skipped) > 0 {
+		verdict += "; skipped " + joinNames(skipped)
 	}
 	if g.format == formatTable {
-		fmt.Fprintf(g.out, "\nverify: %s, for %s\n", verifyWord(worst), joinNames(names))
+		fmt.Fprintf(g.out, "\nverify: %s\n", verdict)
 	}
 	return worst
 }

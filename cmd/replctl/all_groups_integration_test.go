@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -87,6 +88,39 @@ func TestVerifyEndsWithTheVerdictOnAllGroups(t *testing.T) {
 	out, _, code := startTwoGroupNode(t, nil).replctl(t, "verify")
 	if code != exitError || !strings.HasSuffix(out, "verify: INCOMPLETE, for g1, g2\n") {
 		t.Errorf("exit %d\n%s", code, out)
+	}
+}
+
+func TestVerifyStartsTheNextGroupWhileALaggedStandbyWaits(t *testing.T) {
+	const events = `{"message": "waiting", "awaits_lagged": true}
+{"done": true, "verify": {"ok": true, "nodes": [{"node": "a"}, {"node": "b"}]}}`
+	n := startTwoGroupNode(t, map[string]string{
+		admin.GroupPrefix + "g1" + admin.Verify.Path: events,
+		admin.GroupPrefix + "g2" + admin.Verify.Path: events,
+	})
+	out, errs, code := n.replctl(t, "verify")
+	order := regexp.MustCompile(`(?s)^group g1:\ngroup g2:\ngroup g1:\nNODE.*\ngroup g2:\nNODE`)
+	if code != exitOK || !order.MatchString(out) || strings.Count(errs, "waiting") != 2 {
+		t.Errorf("exit %d\n%s%s", code, errs, out)
+	}
+	out, _, code = n.replctl(t, "verify -o json")
+	var reports map[string]verifyReport
+	if err := json.Unmarshal([]byte(out), &reports); err != nil || !reports["g1"].OK || !reports["g2"].OK {
+		t.Errorf("exit %d, %v\n%s", code, err, out)
+	}
+}
+
+func TestVerdictOnAllGroupsNamesSkippedStandbys(t *testing.T) {
+	const result = `{"done": true, "verify": {"ok": %t, "nodes": [{"node": "a"}, {"node": "b"}, %s]}}`
+	const skipped = `{"node": "c", "skipped": true, "error": "held"}`
+	n := startTwoGroupNode(t, map[string]string{
+		admin.GroupPrefix + "g1" + admin.Verify.Path: fmt.Sprintf(result, false, skipped),
+		admin.GroupPrefix + "g1" + admin.Status.Path: `{}`,
+		admin.GroupPrefix + "g2" + admin.Verify.Path: fmt.Sprintf(result, true, `{"node": "c"}`),
+	})
+	out, errs, code := n.replctl(t, "verify")
+	if code != exitOK || !strings.HasSuffix(out, "verify: ok, for g1, g2; skipped c in g1\n") {
+		t.Errorf("exit %d\n%s%s", code, errs, out)
 	}
 }
 

@@ -18,9 +18,11 @@ const (
 
 // emit writes v as JSON or YAML, or calls table.
 func (a *app) emit(v any, table func(w io.Writer)) error {
-	if a.byGroup != nil && a.format != formatTable {
+	if a.byGroup != nil {
 		a.byGroup[a.group] = v
-		return nil
+		if a.format != formatTable {
+			return nil // allGroups.sections prints one document
+		}
 	}
 	a.endProgressBar()
 	if a.format == formatTable {

@@ -36,7 +36,8 @@ type app struct {
 	format    string
 	timeout   time.Duration
 	now       func() time.Time
-	byGroup   map[string]any // JSON or YAML results that allGroups.sections collects
+	byGroup   map[string]any // the results that allGroups.sections collects
+	turn      *turn          // nil unless allGroups.sections runs the command
 	args      []string       // the command line
 	// oneOfAll is set if the command runs for each group in turn, because it has no --group.
 	oneOfAll bool

@@ -24,12 +24,18 @@ func (a *app) verifyGroup(
 	ctx context.Context, c *admin.Client, req admin.VerifyRequest,
 ) (r verifyReport, err error) {
 	began := time.Now()
+	defer a.turn.await()
 	var damaged []admin.NodeDigest
 	r.VerifyResult, err = admin.Verify.Call(ctx, c, req, func(e admin.Event) {
 		if e.Damaged != nil {
 			damaged = append(damaged, *e.Damaged)
 		}
-		a.showProgress(e)
+		if a.turn.isCurrent() {
+			a.showProgress(e)
+		}
+		if e.AwaitsLagged {
+			a.turn.yield() // otherwise the delays of all groups would add up
+		}
 	})
 	if admin.CodeOf(err) == admin.CodeUsage && strings.Contains(err.Error(), `"skip_lagged"`) {
 		r.VerifyResult, err = a.verifyOnOlderNode(ctx, c, req)

@@ -27,9 +27,12 @@ func testVerifyNamesLaggedStandby(t *testing.T) {
 	said := ""
 	all, err := admin.Verify.Run(t.Context(), active.api(), admin.VerifyRequest{}, func(e admin.Event) {
 		said += e.Message + "\n"
+		if e.AwaitsLagged {
+			said += "awaits lagged\n"
+		}
 	})
 	if err != nil || !all.OK || !strings.Contains(said, " are equal\nwaiting until ") ||
-		!strings.Contains(said, "c: digest") {
+		!strings.Contains(said, "--lagged-log-only\nawaits lagged\nc: digest") {
 		t.Errorf("%v\n%s", err, said)
 	}
 

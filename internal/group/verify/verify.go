@@ -184,8 +184,9 @@ func (v *Verifier) collectDigests(
 		mu.Lock()
 		defer mu.Unlock()
 		change()
-		for _, line := range c.interimReport(time.Now()) {
-			emit(admin.Event{Message: line})
+		report := c.interimReport(time.Now())
+		for i, line := range report {
+			emit(admin.Event{Message: line, AwaitsLagged: i == len(report)-1})
 		}
 	}
 	var all sync.WaitGroup

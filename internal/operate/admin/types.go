@@ -439,6 +439,8 @@ type Event struct {
 	// Damaged is set in an event of [Verify] as soon as a node has found damage. That node stops,
 	// so if it runs the call, no result may follow.
 	Damaged *NodeDigest `json:"damaged,omitempty"`
+	// AwaitsLagged is set in an event of [Verify] once only the delay of lagged standbys remains.
+	AwaitsLagged bool `json:"awaits_lagged,omitempty"`
 }
 
 // ValueOrZero returns *p, or the zero value if p is nil.
