@@ -276,8 +276,8 @@ include deploy/targets.mk
 RELEASES := c9e2632 c37610b 6c6602c3 730195fe e595d583 a0e0f634 34d5455d 17c245d7
 
 .PHONY: api-check
-api-check: $(APIDIFF) ## compare the public packages with each released commit
-	tools/apicheck/check.sh $(CURDIR)/$(APIDIFF) $(RELEASES)
+api-check: $(APIDIFF) ## compare the public packages with each released commit (SHORT=1: with the last one)
+	tools/apicheck/check.sh $(CURDIR)/$(APIDIFF) $(if $(SHORT),$(lastword $(RELEASES)),$(RELEASES))
 
 FUZZED = $(shell git ls-files '*_test.go' | xargs grep -l '^func Fuzz' | xargs -n 1 dirname | sort -u)
 
