@@ -74,9 +74,8 @@ type azureVersion string
 
 // Do implements [policy.Policy].
 func (v azureVersion) Do(request *policy.Request) (*http.Response, error) {
-	header := request.Raw().Header
-	//lint:ignore SA1008 the library spells it so, and another spelling would add a second header
-	header["x-ms-version"] = []string{string(v)}
+	// The library spells it so, and Header.Set would add a second header.
+	request.Raw().Header["x-ms-version"] = []string{string(v)}
 	return request.Next()
 }
 
