@@ -84,10 +84,6 @@ func TestRotateWithFolder(t *testing.T) {
 	rotate := []string{"user", "rotate", "app", "--password-file", file, "--dir", dir}
 	replctlFails(t, a, "leave out --group", append(rotate, "--group", "g1")...)
 	replctlFails(t, a, "leave out --group", append(rotate, "--group", "g1", "--folder-only")...)
-	partial := repeatReplctl(t, a, "user", "rotate", "app", "--password-file", file, "--group", "g1")
-	if !strings.Contains(partial, "with --finish") || strings.Contains(partial, "--folder-only") {
-		t.Errorf("after a rotation in one group:\n%s", partial)
-	}
 	repeatReplctl(t, a, rotate...)
 	if password(filepath.Join(dir, "before-rotation.1")) != app.Password {
 		t.Error("the former password was not kept")
@@ -98,6 +94,11 @@ func TestRotateWithFolder(t *testing.T) {
 	}
 	app.Password = password(dir)
 	cluster.Must(t, c.Connect(a.OverTLS(app)).Ping(t.Context()).Err())
+
+	partial := repeatReplctl(t, a, "user", "rotate", "app", "--password-file", file+"2", "--group", "g1")
+	if !strings.Contains(partial, "with --finish") || strings.Contains(partial, "--folder-only") {
+		t.Errorf("after a rotation in one group:\n%s", partial)
+	}
 }
 
 func TestAddUserWithFolder(t *testing.T) {
