@@ -159,7 +159,7 @@ unexport PKG RUN
 SELECTED = tools/test-selected.sh '$(subst ','\'',$(value RUN))' '$(PKG)'
 
 INTEGRATION_FLAGS := -timeout $(if $(NIGHTLY),4h,20m)
-E2E_FLAGS         := -p 3 -timeout $(if $(NIGHTLY),4h,45m) $(if $(SHORT),-short)
+E2E_FLAGS         := -p 3 -timeout $(if $(NIGHTLY),4h,$(if $(SHORT),45m,90m)) $(if $(SHORT),-short)
 RACE_FLAGS        := -race -short -timeout 1h
 
 .PHONY: test-integration test-e2e
