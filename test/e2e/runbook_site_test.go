@@ -335,8 +335,12 @@ func (h *host) finish() {
 	if len(standbys) == 0 {
 		return
 	}
-	kill(active)
 	next := h.site.hosts[standbys[0].Node]
+	// Nodes that have just started may reach the active, but not yet each other.
+	next.await("the successor does not reach the other nodes", func(now admin.ClusterStatus) bool {
+		return countAnswers(now) >= countAnswers(st)
+	})
+	kill(active)
 	if !isAutomatic(st) {
 		next.do("replctl promote" + map[int]string{1: " --sync 0"}[len(standbys)])
 	}
@@ -344,6 +348,15 @@ func (h *host) finish() {
 	next = h.site.hosts[st.Active]
 	next.redis("GET served-by", active.Name)
 	next.mustServe()
+}
+
+func countAnswers(st admin.ClusterStatus) (count int) {
+	for _, n := range st.Nodes {
+		if n.Error == "" {
+			count++
+		}
+	}
+	return count
 }
 
 // startStopped starts the node of every machine on which none runs.
