@@ -3,7 +3,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -212,22 +211,36 @@ type relayPair struct {
 func startRelayPair(t *testing.T) *relayPair {
 	p := &relayPair{forwarder: &fakeForwarder{changed: make(chan struct{})}}
 	p.active, p.activePath = startServer(t, Options{Backend: newFake(t), MaxOutputBytes: 1 << 20, Limits: resp.Limits{MaxBulk: 1 << 20}})
-	p.connect(t)
+	p.connect()
+	t.Cleanup(func() { p.cut() })
 	b := newFake(t)
 	makeStandby(b)
 	_, p.standbyPath = startServer(t, Options{Backend: b, Messages: p.forwarder, Limits: resp.Limits{MaxBulk: 1024}})
 	return p
 }
 
-func (p *relayPair) connect(t *testing.T) {
-	ctx, cancel := context.WithCancel(t.Context())
+func (p *relayPair) connect() {
+	var mu sync.Mutex
+	var links []net.Conn
+	isCut := false
+	// The links are closed when cut returns. Otherwise one of them could begin another poll, and
+	// the active would notice its end only after relayPollTimeout.
 	p.cut = func() {
-		p.forwarder.set(false, dialNoActive)
-		cancel()
+		mu.Lock()
+		defer mu.Unlock()
+		isCut = true
+		for _, link := range links {
+			_ = link.Close()
+		}
 	}
 	p.forwarder.set(false, func() (net.Conn, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if isCut {
+			return dialNoActive()
+		}
 		near, far := net.Pipe()
-		context.AfterFunc(ctx, func() { _ = far.Close() })
+		links = append(links, far)
 		go func() {
 			defer far.Close()
 			_ = p.active.ServeForwarded(far, "a", forward.VersionOutcomes)
@@ -291,7 +304,7 @@ func TestSubscriberThatMissesMessagesIsDisconnected(t *testing.T) {
 			writer.send(encode("PUBLISH", "other", strings.Repeat("x", 1<<20)))
 			writer.reply()
 		}
-		p.connect(t)
+		p.connect()
 	}
 	whileCutOff(1)
 	if got := listener.reply(); got != `["message" "c" "first"]` {
