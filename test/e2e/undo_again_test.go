@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"repld/internal/operate/admin"
 	"repld/test/support/cluster"
 	"repld/test/support/cluster/harness"
 	"repld/test/support/testenv"
@@ -37,6 +38,9 @@ func TestSecondRestoreTakesLaterMatch(t *testing.T) {
 	planned := c.find(c.shell(n, again+generation+" --plan", 0), printedRestore)
 	list := c.find(c.shell(n, planned, 0), "replctl salvage list")
 	oldest := c.find(c.shell(n, list, 0), `\n(\S+)`)
+	c.awaitStatus(n.Node, "backed up the restored history", func(s admin.NodeStatus) bool {
+		return admin.ValueOrZero(s.Archive).Backup.LSN > 0 // until then, generation 1 is needed
+	})
 	c.find(c.shell(n, "replctl backup delete --generation 1 --plan", 0), oldest)
 	c.shell(n, "replctl salvage apply "+oldest, 0)
 	c.expect("2", "EXISTS", "real", "later")
