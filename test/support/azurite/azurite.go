@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"net"
+	"net/http"
 	"os"
 	"os/exec"
 	"testing"
@@ -19,7 +20,10 @@ import (
 	"repld/test/support/testenv"
 )
 
-const account = "shopstorage"
+const (
+	account    = "shopstorage"
+	apiVersion = "2022-11-02"
+)
 
 // Server is an emulator with one account and its container "copies".
 type Server struct {
@@ -50,13 +54,24 @@ func Start(t testing.TB) *Server {
 
 	key, err := container.NewSharedKeyCredential(account, s.Key)
 	s.must(err)
-	s.Container, err = container.NewClientWithSharedKeyCredential("http://"+s.endpoint+"/copies", key, nil)
+	var options container.ClientOptions
+	options.PerCallPolicies = []policy.Policy{knownVersion{}}
+	s.Container, err = container.NewClientWithSharedKeyCredential("http://"+s.endpoint+"/copies", key, &options)
 	s.must(err)
 	untilStarted := policy.RetryOptions{MaxRetries: 600, MaxRetryDelay: 200 * time.Millisecond}
 	_, err = s.Container.Create(policy.WithRetryOptions(t.Context(), untilStarted), nil)
 	s.must(err)
 	t.Setenv("AZURE_STORAGE_KEY", s.Key)
 	return s
+}
+
+// knownVersion is the policy that replaces the library's API version, which can be newer than the
+// emulator. Azurite's own check stays on, so that it also applies to the requests of repld.
+type knownVersion struct{}
+
+func (knownVersion) Do(request *policy.Request) (*http.Response, error) {
+	request.Raw().Header["x-ms-version"] = []string{apiVersion} // as the library spells it
+	return request.Next()
 }
 
 // URL returns the URL of an archive in the container.
@@ -70,7 +85,7 @@ func (s *Server) UseSAS(permissions string) {
 	key, err := container.NewSharedKeyCredential(account, s.Key)
 	s.must(err)
 	token, err := sas.BlobSignatureValues{
-		Version:       "2022-11-02",
+		Version:       apiVersion,
 		ContainerName: "copies",
 		Permissions:   permissions,
 		ExpiryTime:    time.Now().UTC().Add(time.Hour),
