@@ -95,7 +95,7 @@ func checkWritesContinue(t *testing.T, harm func(*badDay), longestPause time.Dur
 	return s
 }
 
-// pauseNearElection is 11 s, the longest pause that was seen, and one more election.
+// pauseNearElection allows for one more election than the longest pauses that were seen.
 const pauseNearElection = 18 * time.Second
 
 // checkMedianPause is [checkWritesContinue] for a round trip within 100 ms of Raft's election
