@@ -17,6 +17,6 @@ linters:
       - linters: [errcheck]
         source: 'defer [\w.]+\.Close\(\)'
 issues:
-  new-from-rev: 17c245d7
+  new-from-rev: 0925cbc1
   max-issues-per-linter: 0
   max-same-issues: 0

@@ -273,7 +273,7 @@ lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## gofmt, go vet, staticcheck, golangci-lin
 
 include deploy/targets.mk
 
-RELEASES := c9e2632 c37610b 6c6602c3 730195fe e595d583 a0e0f634 34d5455d 17c245d7
+RELEASES := c9e2632 c37610b 6c6602c3 730195fe e595d583 a0e0f634 34d5455d 17c245d7 0925cbc1
 
 .PHONY: api-check
 api-check: $(APIDIFF) ## compare the public packages with each released commit (SHORT=1: with the last one)

@@ -5,7 +5,7 @@ HELM       := bin/tools/helm@4.2.0/bin/helm
 KUBERNETES := bin/tools/kubernetes@1.34.3/bin/kubelet
 GOLICENSES := bin/tools/go-licenses@2.0.1/bin/go-licenses
 SYFT       := bin/tools/syft@1.44.0/bin/syft
-RELEASED   := $(addprefix bin/tools/repld@,0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0)
+RELEASED   := $(addprefix bin/tools/repld@,0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0)
 DEPLOYTEST := CI=true go test $(ALL_TIERS) -count 1 -timeout 1h -v ./test/deploy -run
 
 $(HELM):
@@ -27,6 +27,7 @@ commit@0.5.0 := e595d583
 commit@0.6.0 := a0e0f634
 commit@0.7.0 := 34d5455d
 commit@0.8.0 := 17c245d7
+commit@0.9.0 := 0925cbc1
 $(RELEASED:=/bin/repld): bin/tools/repld@%/bin/repld:
 	tools/unpack-release.sh $(commit@$*) bin/tools/repld@$*
 	CGO_ENABLED=0 $(MAKE) -C bin/tools/repld@$* build VERSION=$*

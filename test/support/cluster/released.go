@@ -13,6 +13,7 @@ import (
 // Releases lists the released commits, oldest first.
 var Releases = []string{
 	"c9e2632", "c37610b", "6c6602c3", "730195fe", "e595d583", "a0e0f634", "34d5455d", "17c245d7",
+	"0925cbc1",
 }
 
 var buildingRelease sync.Mutex
