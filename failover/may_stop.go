@@ -207,7 +207,7 @@ func (q *takeoverEval) quorumBlocker(node string, sync wal.SyncSet) *Refusal {
 	left := slices.DeleteFunc(without(sync.Members, []string{node}), func(n string) bool { return !present(n) })
 	if len(left) < sync.K && !q.Stands[node].Shrink {
 		fact := fmt.Sprintf("%s could not commit writes: they need %d synchronous standbys, and %d would be left", node, sync.K, len(left))
-		return newRefusal(ReasonTooFewStandbys, fact, "add a data node, or set sync.policy: shrink")
+		return newRefusal(ReasonTooFewStandbys, fact, q.remedyTooFewStandbys(sync.K))
 	}
 	return nil
 }

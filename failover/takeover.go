@@ -444,10 +444,29 @@ func (q *takeoverEval) commitBlocker(node string) *Refusal {
 	next.Shrink, next.AllowDataLoss = s.Shrink, s.Consents != ""
 	if !Decide(next).Allowed {
 		fact := fmt.Sprintf("%s could not commit writes: they need %d synchronous standbys, and too few would be left", node, s.Next.K)
-		return newRefusal(ReasonTooFewStandbys, fact, "set sync.policy: shrink, or start the other nodes")
+		return newRefusal(ReasonTooFewStandbys, fact, q.remedyTooFewStandbys(s.Next.K))
 	}
 	return nil
 }
+
+// remedyTooFewStandbys returns how a group can commit with k standbys while one node is down. The
+// way that keeps every copy comes first (R41).
+func (q *takeoverEval) remedyTooFewStandbys(k int) string {
+	down := func(n string) bool { return n != q.Without && !q.answers[n].Reachable }
+	switch {
+	case len(q.Nodes) == 2 && len(q.Witnesses) > 0:
+		return "turn the witness into a data node (docs/operating/witness.md), " + remedyOneCopy
+	case len(q.Nodes) == 2:
+		return "add a data node, " + remedyOneCopy
+	case slices.ContainsFunc(q.Nodes, down):
+		return "start the other nodes"
+	case k > 1:
+		return "add a data node, or accept fewer copies while a node is down with sync.policy: shrink"
+	}
+	return "list every data node in sync.members, " + remedyOneCopy
+}
+
+const remedyOneCopy = "or accept one copy while a data node is down with sync.policy: shrink"
 
 // electionBlocker returns the reason why the other voters would not elect node, or nil.
 func (q *takeoverEval) electionBlocker(node string) *Refusal {
