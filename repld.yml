@@ -59,8 +59,8 @@ sync:
   # Default: 1 with peers, otherwise 0. With 0, losing the active's disk loses the newest writes.
   k: 1
   members: [a, b, c]              # default: all peers; the active never counts toward k
-  # If too few standbys respond, block stops writes and shrink drops the unresponsive standbys.
-  # shrink needs a shared token store, and is the default with such a store and one standby.
+  # If too few standbys respond, block stops writes. shrink drops those standbys, which can leave
+  # writes on one disk. It needs a shared token store, and with k 1 applies only to a single standby.
   policy: block
   # For shrink, how long writes wait for a standby. Default: only until the token has the change
   # if its process has ended or a majority of the voters suspects it, otherwise half of

@@ -26,13 +26,13 @@ func zeroProblems() map[string]string {
 		"wait":            "no node could answer in time; omit the flag, or try --wait 1m",
 		"budget":          "no fault would be tried; use a time like --budget 2m",
 		"seed":            "seeds begin at 1; omit the flag, or use --seed 1",
-		"copies":          "a shard needs data nodes; use --copies 2 or 3",
+		"copies":          "a shard needs data nodes; use --copies 3",
 		"addr":            "omit the flag to keep the previous address, or use --addr HOST:PORT",
 		"kind":            "omit the flag for all events, or use kinds like --kind alarm",
 		"scenario":        "omit the flag for all scenarios, or use some like --scenario kill",
 		"nodes":           "use --nodes for all nodes, or names like --nodes=a,b",
 		"renew host":      "omit the flag to keep the hosts, or remove them with --host NODE",
-		"restore members": "omit the flag to keep the members, or try --members a,b,w:witness",
+		"restore members": "omit the flag to keep the members, or try --members a,b,c",
 	}
 }
 

@@ -95,7 +95,7 @@ func TestFaultyFileLeadsToNoOtherNode(t *testing.T) {
 
 func TestFileOfInitForRedisServerLeadsToItsNode(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "shop")
-	_, errs, _ := replctl(t, "init", "shop", "a=192.0.2.1", "b=192.0.2.2", "w=192.0.2.3:witness", "--redis-server", "--dir", dir)
+	_, errs, _ := replctl(t, "init", "shop", "a=192.0.2.1", "b=192.0.2.2", "c=192.0.2.3", "--redis-server", "--dir", dir)
 	text, err := os.ReadFile(filepath.Join(dir, "a", "repld.yml"))
 	if err != nil {
 		t.Fatal(err, errs)

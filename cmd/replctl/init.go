@@ -14,14 +14,17 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/archive"
+	"repld/internal/operate/settings"
 	"repld/internal/operate/setup"
 )
+
+const allowOneCopyFlag = "allow-one-copy"
 
 func (a *app) initCmd() *cobra.Command {
 	c := setup.Cluster{BackupEvery: "1d", Retain: "7d"}
 	var users, members, removed, moved []string
 	var add, from string
-	var encrypt, update bool
+	var encrypt, update, allowOneCopy bool
 	cmd := &cobra.Command{
 		Use: "init CLUSTER NAME=HOST...", Short: "Generate the configuration, certificates and initial users of a new cluster",
 		Long: `Create a folder for each node of a new cluster, to be copied to /etc/repld on its machine.
@@ -29,9 +32,12 @@ The folder "` + setup.UsersDir + `" holds the certificate, password and connecti
 Keep the whole folder at another site, and off the nodes: a restore needs it, and anyone who has it
 can issue certificates. HOST is the address at which other nodes and clients reach the machine.
 
-Two data nodes and a small third machine that only votes (HOST:witness) are enough for automatic
-failover. The command contacts no node and overwrites no file. With --archive, the cluster takes a
-backup every day, and keeps what a restore to any point of the last 7 days needs.
+Name three data nodes: the cluster then survives the loss of any one, and every acknowledged write
+is on two machines. Two data nodes and a machine that only votes (HOST:witness) need
+--allow-one-copy; see docs/operating/witness.md.
+
+The command contacts no node and overwrites no file. With --archive, the cluster takes a backup
+every day, and keeps what a restore to any point of the last 7 days needs.
 
 With --shards, clients use the Redis Cluster protocol. Several shards are groups g1, g2, … on
 consecutive client ports. replctl group move spreads them over more machines, and replctl reshard
@@ -39,6 +45,7 @@ changes their number.
 
 With --from, the cluster replaces another one by replctl reshard. It gets that cluster's users,
 password and authorities, so clients need no new credentials, and by default its number of shards.
+It also keeps that cluster's --allow-one-copy.
 To run it on the same machines, add --instance: it then uses /etc/repld-NAME, /var/lib/repld-NAME,
 /run/repld-NAME and the unit repld@NAME, and by default the old ports plus 100.
 
@@ -52,15 +59,15 @@ and files that they have in common, and joins the running cluster with replctl n
 With --update, change the members in the existing folders, and the addresses in those of the users.
 Name all members, and those that have left in --removed. Your edits stay. Each change of members
 prints this command.`,
-		Example: `  replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness
-  replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --address 192.0.2.50/24 --archive file:///backup/repld
+		Example: `  replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13
+  replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --address 192.0.2.50/24 --archive file:///backup/repld
   replctl init shop a=db1.example.com b=db2.example.com c=db3.example.com --dir /root/shop --user cart,stock,report:read
   replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --shards 4
   replctl init shop2 a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --from shop --shards 8 --instance shop2
-  replctl init shop a=192.0.2.21 b=192.0.2.22 w=192.0.2.23:witness --from shop --dir drill --rehearsal
-  replctl init redis a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness --redis-server
-  replctl init shop --add c=192.0.2.14
-  replctl init shop --update b=192.0.2.12 c=192.0.2.14 w=192.0.2.13:witness --removed a`,
+  replctl init shop a=192.0.2.21 b=192.0.2.22 c=192.0.2.23 --from shop --dir drill --rehearsal
+  replctl init redis a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --redis-server
+  replctl init shop --add d=192.0.2.14
+  replctl init shop --update b=192.0.2.12 c=192.0.2.13 d=192.0.2.14 --removed a`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if add != "" {
 				return cobra.ExactArgs(1)(cmd, args)
@@ -89,6 +96,9 @@ prints this command.`,
 			}
 			if err := checkRemoteArchive(c.Archive); err != nil {
 				return usageError("--archive: %v", err)
+			}
+			if allowOneCopy {
+				c.SyncPolicy = settings.PolicyShrink
 			}
 			if encrypt {
 				key, _, err := archive.GenerateKey()
@@ -129,7 +139,9 @@ prints this command.`,
 	f.IntVar(&c.ForwardPort, "forward-port", 0, "`port` for clients (TLS) on which every data node takes writes, for load balancers and clients without Sentinel support (default: none)")
 	f.IntVar(&c.SentinelPort, "sentinel-port", setup.DefaultSentinelPort, "port of the Sentinel API, where Redis clients discover the active")
 	f.IntVar(&c.Shards, "shards", 0, "turn on cluster mode, and divide the keys among this `number` of groups")
-	f.IntVar(&c.Copies, "copies", 0, "`number` of data nodes of each shard: 3, or 2 and a witness (default: 3 if possible)")
+	f.IntVar(&c.Copies, "copies", 0, "`number` of data nodes of each shard: 3, or 2 and a witness with --allow-one-copy (default: 3 if possible)")
+	f.BoolVar(&allowOneCopy, allowOneCopyFlag, false,
+		"accept two data nodes: while one is down, the other acknowledges writes alone (sync.policy shrink)")
 	f.StringVar(&from, "from", "", "`folder` that init wrote for the cluster that this one replaces")
 	f.StringVar(&c.Instance, "instance", "", "with --from: `name` of a second repld on the old cluster's machines")
 	f.BoolVar(&c.Rehearsal, "rehearsal", false,
@@ -141,7 +153,7 @@ prints this command.`,
 	f.StringSliceVar(&removed, "removed", nil, "with --update: `names` of the nodes that have left")
 	f.StringSliceVar(&moved, "moved", nil,
 		"with --update: `NAME[=FORMER_HOST]`, to replace that host in its file and certificate")
-	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance"} {
+	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance", allowOneCopyFlag} {
 		cmd.MarkFlagsMutuallyExclusive("add", "update", inherited)
 	}
 	cmd.MarkFlagsMutuallyExclusive("add", "update", "encrypt-archive")
@@ -165,7 +177,8 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	}
 	paths := added.Cluster.Paths()
 	units, flags := paths.Unit, "--addr "+net.JoinHostPort(n.Host, strconv.Itoa(added.Cluster.Port))
-	replace := fmt.Sprintf("  # or, in place of a node: replctl node replace OLD %s %s\n", n.Name, flags)
+	role := map[bool]string{false: "data node", true: "witness"}[n.Witness] // OLD passes its role on
+	replace := fmt.Sprintf("  # or, in place of a %s: replctl node replace OLD %s %s\n", role, n.Name, flags)
 	if n.Witness {
 		flags += " --witness"
 	} else if added.Cluster.Address != "" {
@@ -180,6 +193,10 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	if len(added.Differing) > 0 {
 		reminder += "\nWARNING: these were not copied, because they may differ from node to node: " +
 			strings.Join(added.Differing, ", ")
+	}
+	if w := added.WitnessOnHost; w != "" && !n.Witness {
+		reminder += "\nIf the witness " + w + " still runs on that machine, remove it first: see docs/operating/witness.md."
+		replace = ""
 	}
 	// The unit is not ready until the next step admits the node.
 	start := fmt.Sprintf("chown -R repld: %s && systemctl enable --now --no-block %s",

@@ -115,8 +115,10 @@ then makes the other nodes stop polling and trusting it.
 You can interrupt or repeat the command. The active, or its successor, completes the removal.
 
 The removal is refused (exit code 5) if NODE is the active, another node is leaving, too few nodes
-are reachable, or the cluster would lose its ability to fail over.`,
-		Example: "  replctl node remove c --plan\n  replctl node remove c\n  replctl node remove b --without-failover     # leaves a single node",
+are reachable, or the cluster would lose its ability to fail over, as it does with two data nodes
+unless sync.policy is shrink. Without that policy, the last standby can leave only if no other node
+remains, or after replctl promote --sync 0.`,
+		Example: "  replctl node remove d --plan\n  replctl node remove d\n  replctl node remove b --without-failover     # leaves a single node",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node = args[0]

@@ -16,7 +16,7 @@ import (
 
 func initFolder(t *testing.T, cluster string) string {
 	dir := filepath.Join(t.TempDir(), cluster)
-	_, errOut, code := replctl(t, "init", cluster, "--dir", dir, "a=192.0.2.1", "b=192.0.2.2", "w=192.0.2.3:witness")
+	_, errOut, code := replctl(t, "init", cluster, "--dir", dir, "a=192.0.2.1", "b=192.0.2.2", "w=192.0.2.3:witness", "--allow-one-copy")
 	if code != exitOK {
 		t.Fatal(errOut)
 	}

@@ -245,7 +245,7 @@ func (o *Options) Validate() error {
 			bad("node options: sync member %q is not a node with data", m)
 		}
 	}
-	if n := len(o.syncMembers()); o.Sync.K < 0 || o.Sync.K > n && !o.Joined {
+	if n := len(o.syncMembers()); o.Sync.K < 0 || (o.Sync.K > n && !o.Joined && !o.awaitsFirstStandby()) {
 		bad("node options: sync k=%d of %d members besides this node", o.Sync.K, n)
 	}
 	if o.Ship.Enabled() && (len(o.Peers) > 0 || o.Ship.Of == "" || o.Ship.Of == o.Cluster) {

@@ -105,12 +105,31 @@ func (o *Options) excludedFromSync(node string) bool {
 	return configured && !p.Witness && !slices.Contains(o.Sync.Members, node)
 }
 
-// usesShrinkPolicy reports whether the effective policy is shrink for the current standbys,
-// ignoring the one named by without. The result may change at any time and differ between nodes.
-// That is safe because a node records a smaller sync set before using it (R6).
+// awaitsFirstStandby reports whether all configured peers are witnesses. A k of 1 then applies once
+// a data node has been added.
+func (o *Options) awaitsFirstStandby() bool {
+	data, witnesses := o.Peers.Roles()
+	return o.Sync.K == 1 && len(data) == 0 && len(witnesses) > 0
+}
+
+// usesShrinkPolicy reports whether the sync set may shrink with the current standbys, ignoring the
+// one named by without. With k = 1 that takes a single standby, because a second one keeps two copies
+// through any single failure (R41). The result may change at any time and differ between nodes. That
+// is safe because a node records a smaller sync set before using it (R6).
 func (o *Options) usesShrinkPolicy(without string) bool {
-	standbys := slices.DeleteFunc(o.syncCandidates(), func(n string) bool { return n == without })
-	return o.Sync.Policy == settings.PolicyShrink || o.Sync.Policy == settings.PolicyAuto && len(standbys) <= 1
+	if o.Sync.Policy != settings.PolicyShrink {
+		return false
+	}
+	standbys := slices.DeleteFunc(o.syncMembers(), func(n string) bool { return n == without || o.isNewStandby(n) })
+	return o.Sync.K != 1 || len(standbys) <= 1
+}
+
+// isNewStandby reports whether node is still joining, or has never had a complete copy. A pair cannot
+// rely on it yet. A join ends only after the node has entered the sync set, so the end of shrink
+// does not leave a reduced set behind.
+func (o *Options) isNewStandby(node string) bool {
+	m := o.membershipRecord()
+	return m != nil && (m.Joins(node) || m.Incarnations[node].Number == 0)
 }
 
 // MeshPeers returns the peers that this node connects to. Removed nodes are included, because they

@@ -26,8 +26,10 @@ func (p *policy) dataNodes() []string {
 func (p *policy) nextEpochSyncSet() wal.SyncSet {
 	members := p.o.syncMembers()
 	k := p.o.Sync.K
-	if p.members.Get().Told() != nil { // an operator may have removed standbys
-		k = min(k, len(members))
+	// An operator may have removed standbys, or not have added any yet. A standby whose role is
+	// only unverified is no reason to do without one (R41).
+	if m := p.members.Get(); m.Told() != nil || p.o.awaitsFirstStandby() {
+		k = min(k, max(len(members), min(len(m.Hearsay), 1)))
 	}
 	return wal.SyncSet{Members: members, K: k}
 }

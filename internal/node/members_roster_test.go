@@ -46,12 +46,12 @@ func expectRefusal(t *testing.T, words string, command func() error) {
 	})
 }
 
-// R6, R18: the default sync policy depends on the current membership, not on the configuration
+// R6, R18: whether shrink applies depends on the current membership, not on the configuration
 // files.
 func TestPolicyFollowsRoster(t *testing.T) { bubble.Test(t, testPolicyFollowsRoster) }
 func testPolicyFollowsRoster(t *testing.T) {
 	c, a := withWitness(t, func(_ string, o *Options) {
-		o.Sync.Policy = settings.PolicyAuto
+		o.Sync.Policy = settings.PolicyShrink
 		useElections(o, waitTimeout)
 		o.Failover.Priority = map[string]int{"a": 1}[o.Name]
 	}, "a", "b", "c")

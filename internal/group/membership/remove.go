@@ -68,10 +68,23 @@ func (c *Manager) planRemoval(ctx context.Context, m *failover.Members, req admi
 	case m.Leaving.Node != "" && !m.Leaves(node):
 		reasons.add("%s is still leaving; change one node at a time", m.Leaving.Node)
 	case len(reasons) == 0 && !m.Leaves(node):
+		c.checkCopiesAfterRemoval(r, reasons.add)
 		c.checkFailoverAfterRemoval(ctx, req, &r, reasons.add)
 	}
 	r.Allowed, r.Reasons = len(reasons) == 0, reasons
 	return r, nil
+}
+
+// checkCopiesAfterRemoval refuses to remove the last synchronous standby, unless the operator has
+// accepted a single copy of each write (R41), or no other node remains.
+func (c *Manager) checkCopiesAfterRemoval(r admin.RemoveNodeResult, refuse func(string, ...any)) {
+	losesCopy := r.Sync.K == 0 && r.PreviousSync.K > 0 && c.NextSync().K > 0
+	if !losesCopy || len(r.Remaining) == 1 || c.Shrinks(r.Node) {
+		return
+	}
+	refuse("without %[1]s, writes would be acknowledged with one copy; add a data node first, or, to "+
+		"accept that, stop %[1]s, run replctl promote %[2]s --sync 0%[3]s, and repeat this command",
+		r.Node, c.Node, c.groupFlag())
 }
 
 // checkFailoverAfterRemoval determines which nodes could take over from this active after the

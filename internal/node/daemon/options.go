@@ -81,7 +81,6 @@ func groupOptions(c *config.Config, logger *slog.Logger) group.Options {
 	if o.Sync = c.Sync; c.Sync.ShrinkAfter == 0 {
 		o.Sync.ShrinkAfter, o.ShrinkOnLoss = c.Limits.DefaultShrinkAfter(), true
 	}
-	o.Sync.Policy = c.SyncPolicy()
 	o.Hooks = c.Hooks
 	o.WAL.WAL = c.WAL
 	o.State.State = c.State

@@ -55,15 +55,9 @@ func (c *Config) deriveDefaults() {
 		}
 	}
 	c.setDefaultTokenStore()
-	if c.sources["sync.k"].kind == "default" && len(c.DataNodes()) > 1 {
+	// Also if all other peers are witnesses: a data node that joins later must count (R41).
+	if c.sources["sync.k"].kind == "default" && len(c.Peers) > 1 {
 		c.Sync.K = 1
-	}
-	if c.Sync.Policy == "" {
-		c.Sync.Policy = settings.PolicyBlock
-		if len(c.DataNodes()) == 2 && c.Token.IsShared() {
-			// After a failover, no standby is left to acknowledge writes.
-			c.Sync.Policy = settings.PolicyShrink
-		}
 	}
 }
 
@@ -298,15 +292,20 @@ func (c *Config) checkSync(p *problems) {
 	switch {
 	case c.Sync.K < 0:
 		c.reportError(p, "sync.k", "%d is negative", c.Sync.K)
-	case c.Sync.K > maxK:
+	case c.Sync.K > maxK && !c.awaitsFirstStandby():
 		c.reportError(p, "sync.k", "%d standbys can never acknowledge a write: the active does not count, which leaves %d of the %d members", c.Sync.K, maxK, len(members))
 	}
 	if c.Sync.Policy == settings.PolicyShrink && !c.Token.IsShared() {
 		c.reportError(p, "sync.policy", "shrink needs token.store raft or etcd, or token.shared: true: without a shared token store, a node being promoted cannot know that the sync set was reduced (R6)")
 	}
-	if c.SyncPolicy() == settings.PolicyBlock && c.sources["sync.shrink_after"].kind != "default" {
-		c.reportError(p, "sync.shrink_after", "has no effect with sync.policy block")
+	if c.Sync.Policy == settings.PolicyBlock && c.sources["sync.shrink_after"].kind != "default" {
+		c.reportWarning(p, "sync.shrink_after", "has no effect with sync.policy block")
 	}
+}
+
+// awaitsFirstStandby reports whether the default of sync.k applies only once a data node is added.
+func (c *Config) awaitsFirstStandby() bool {
+	return c.sources["sync.k"].kind == "default" && c.Sync.K > 0 && len(c.DataNodes()) < 2
 }
 
 func (c *Config) checkSockets(p *problems) {

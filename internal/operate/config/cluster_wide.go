@@ -41,10 +41,6 @@ func (c *Config) ClusterWideSettings() map[string]string {
 			out[f.Key] = strings.TrimPrefix(out[f.Key]+","+item.Value, ",")
 		}
 	}
-	if _, read := out["sync.policy"]; read {
-		// Files with different peer lists still agree if both leave the policy to the membership.
-		out["sync.policy"] = c.SyncPolicy()
-	}
 	for _, p := range c.Peers {
 		text := strings.Join(p.addrs(), ", ")
 		for _, x := range [][2]string{{"clients", p.Client}, {"heartbeats", p.Heartbeat}, {"role", string(p.Role)}} {

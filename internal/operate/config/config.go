@@ -127,16 +127,6 @@ type TLS struct {
 // Enabled reports whether nodes use TLS.
 func (t TLS) Enabled() bool { return t != TLS{} }
 
-// SyncPolicy returns Sync.Policy, or PolicyAuto if no policy was set and both could work. In that
-// case Sync.Policy reflects only the peers in the file, and the node derives the policy from the
-// current membership.
-func (c *Config) SyncPolicy() string {
-	if c.sources["sync.policy"].kind == "default" && c.Token.IsShared() {
-		return settings.PolicyAuto
-	}
-	return c.Sync.Policy
-}
-
 // Token configures the store of the epoch token.
 type Token struct {
 	Store    string        `key:"store" default:"file" oneof:"file raft etcd" doc:"where the token (leader lock) is stored: file, raft (embedded; needs at least three nodes, including witnesses) or etcd; if unset, it is raft with three voters and either automatic failover or a witness"`

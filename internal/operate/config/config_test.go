@@ -463,10 +463,8 @@ func TestReloadSettings(t *testing.T) {
 	const three = `insecure: true, token: {store: raft}, ` +
 		`peers: [{name: a, addr: "a:1"}, {name: b, addr: "b:1"}, {name: c, addr: "c:1"}]`
 	for _, x := range []struct{ was, is, waiting, password string }{
-		// The default is block too, but only until a node is removed.
-		{three, three + ", sync: {policy: block}", "sync.policy", ""},
-		{three + ", sync: {policy: block}", three, "sync.policy", ""},
-		{"sync: {}", "sync: {policy: block}", "", ""}, // a private token allows no other
+		{three, three + ", sync: {policy: block}", "", ""}, // the default
+		{three + ", sync: {policy: shrink}", three, "sync.policy", ""},
 		{"log: {level: info}", "log: {level: debug}, hooks: {timeout: 3s}, client: {idle_timeout: 5s}", "", ""},
 		{"client: {password_file: p}", "client: {password_file: q}", "", "two"},
 		{"client: {password_file: p}", "client: {}", "client.password_file", "one"},

@@ -32,7 +32,7 @@ func TestGroups(t *testing.T) {
 	c := loadStrict(t, write(t, threeNodes+`state: {cache: 90MiB}
 groups:
 - name: default
-- {name: orders, nodes: [a, s], state: {cache: 1GiB}, client: {tcp: "127.0.0.1:6380"}}
+- {name: orders, nodes: [a, s], sync: {policy: shrink}, state: {cache: 1GiB}, client: {tcp: "127.0.0.1:6380"}}
 - {name: carts, nodes: [b, s], client: {tcp: "127.0.0.1:6381"}}
 `))
 	printed, err := c.EffectiveYAML()
@@ -93,7 +93,7 @@ func TestWitnessOnDirectoryOfDataNode(t *testing.T) {
 // A joining node inherits the cluster-wide settings, with lower precedence than its own. It
 // inherits no setting that runs a program.
 func TestInvitation(t *testing.T) {
-	host := loadStrict(t, write(t, threeNodes+"heartbeat: {suspect: 2s}"))
+	host := loadStrict(t, write(t, threeNodes+"heartbeat: {suspect: 2s}\nsync: {policy: shrink}"))
 	file := write(t, "{cluster: shop, node: d, data: ., insecure: true, join: ['ha:1'], failover: {lease: 1s}}")
 	c := loadStrict(t, file)
 	// Two voters, which a configuration file may not have.
@@ -105,7 +105,7 @@ func TestInvitation(t *testing.T) {
 		t.Fatal(err)
 	}
 	c = loadStrict(t, file)
-	if got, want := fmt.Sprintln(c.Listen, c.Token.Store, c.Failover.Mode, c.Heartbeat.Suspect, c.Failover.Lease, c.Sync.Members, c.SyncPolicy(), c.Hooks.OnAlarm), "hd:1 raft automatic 2s 1s [a d] auto []\n"; got != want {
+	if got, want := fmt.Sprintln(c.Listen, c.Token.Store, c.Failover.Mode, c.Heartbeat.Suspect, c.Failover.Lease, c.Sync.Members, c.Sync.Policy, c.Hooks.OnAlarm), "hd:1 raft automatic 2s 1s [a d] shrink []\n"; got != want {
 		t.Errorf("%swant %s", got, want)
 	}
 	later := loadStrict(t, write(t, "{cluster: shop, node: d, data: "+c.Data+", insecure: true, peers: [{name: d, addr: 'hd:2'}, {name: e, addr: 'he:2'}, {name: f, addr: 'hf:2'}]}"))
@@ -119,7 +119,7 @@ func TestInvitation(t *testing.T) {
 
 // An inherited delay applies only to a node that configures neither mode nor apply_delay.
 func TestInheritedDelay(t *testing.T) {
-	host := loadStrict(t, write(t, threeNodes))
+	host := loadStrict(t, write(t, threeNodes+"sync: {policy: shrink}"))
 	text, err := host.Invitation("d", []config.Peer{host.Self(), {Name: "d", Addr: "hd:1"}})
 	if err != nil {
 		t.Fatal(err)

@@ -36,6 +36,9 @@ func (c *Config) yamlOf(all []field) ([]byte, error) {
 		if n == nil || (f.Key == "sync.shrink_after" && c.Sync.ShrinkAfter == 0) || (idle[f.Key] != "" && c.sources[f.Key].kind == "default") {
 			continue // Load would reject an explicit value
 		}
+		if f.Key == "sync.k" && c.awaitsFirstStandby() {
+			continue // likewise
+		}
 		into := root
 		section, name, nested := strings.Cut(f.Key, ".")
 		if nested {

@@ -34,9 +34,6 @@ func (c *Config) Reload(next *Config) (now *Config, changes admin.SettingChanges
 			chosen = next.State.Cache < c.State.Cache/4*3
 		}
 		same := reflect.DeepEqual(f.Value.Interface(), n.Value.Interface())
-		if f.Key == "sync.policy" { // the default follows the membership, but a chosen one does not
-			same = c.SyncPolicy() == next.SyncPolicy()
-		}
 		if same || !chosen {
 			continue
 		}

@@ -1,8 +1,15 @@
 package config
 
 import (
+	"fmt"
+	"path/filepath"
 	"slices"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/failover"
+	"repld/internal/base/datadir"
+	"repld/internal/base/plural"
 	"repld/internal/operate/settings"
 )
 
@@ -12,6 +19,7 @@ func (c *Config) checkTakeOver(p *problems) {
 	if c.sources["failover.mode"].kind == "default" && len(c.DataNodes()) < len(c.Peers) {
 		c.Warnings = append(c.Warnings, "failover.mode: the cluster has a witness, but failover is manual by default: set failover: {mode: automatic}, or mode: manual if that is intended")
 	}
+	c.checkStandbysLeft(p)
 	if c.Failover.Mode != "automatic" || c.Role == RoleWitness || len(c.Peers) == 0 {
 		return
 	}
@@ -26,19 +34,68 @@ func (c *Config) checkTakeOver(p *problems) {
 	if f.MaxLossTime > 0 && f.MaxLossTime <= c.Heartbeat.Suspect {
 		c.reportWarning(p, "failover.max_loss_time", "%v elapses before a failure of the active is detected (heartbeat.suspect is %v): use a longer time, such as 1s", f.MaxLossTime, c.Heartbeat.Suspect)
 	}
-	if c.Sync.Policy == settings.PolicyShrink {
+}
+
+// checkStandbysLeft reports that writes would stop after the loss of one data node, although the
+// token would still allow a failover. No default may end that by keeping fewer copies (R41).
+func (c *Config) checkStandbysLeft(p *problems) {
+	if c.Role == RoleWitness || c.Sync.Policy != settings.PolicyBlock || !c.Token.IsShared() {
 		return
 	}
-	for _, gone := range c.OtherPeers() {
-		left := slices.DeleteFunc(slices.Clone(c.Sync.Members), func(m string) bool { return m == gone.Name || m == c.Node })
-		if gone.Role == RoleWitness || len(left) >= c.Sync.K {
+	automatic := c.Failover.Mode == settings.FailoverAutomatic
+	from := c.sources["sync.policy"]
+	if c.fromInvitation("sync.policy") { // this node's own file can override it
+		from = source{kind: "default"}
+	}
+	data, members := c.currentDataNodes()
+	// With manual failover, the operator only has to choose for a pair, and may choose block.
+	if !automatic && (len(data) != 2 || c.sources["sync.policy"].kind != "default") {
+		return
+	}
+	k := min(c.Sync.K, len(data)-1)
+	for _, gone := range data {
+		left := slices.DeleteFunc(slices.Clone(members), func(m string) bool { return m == gone || m == c.Node })
+		if gone == c.Node || len(left) >= k {
 			continue
 		}
-		key := "sync.policy"
-		if c.sources[key].kind == "default" {
-			key = "sync.k"
+		fact := fmt.Sprintf("%s could not take over from %s: its writes would wait for %s, and %d would be left",
+			c.Node, gone, plural.Count(uint64(k), "standby"), len(left))
+		if c.HasNodeList {
+			fact = "in group " + c.Group + ", " + fact
 		}
-		c.reportWarning(p, key, "%s could not take over from %s: its writes would wait for %d standbys, and %d would be left; set policy: shrink", c.Node, gone.Name, c.Sync.K, len(left))
+		remedy := c.moreStandbysRemedy(len(data)) + ", or accept fewer copies while a node is down with sync.policy: shrink"
+		if !automatic {
+			remedy += ", or confirm that writes stop then with sync.policy: block"
+		}
+		p.warnings = append(p.warnings, Problem{Key: "sync.policy", Place: from.String(), Message: fact + "; " + remedy, line: from.line})
 		return
 	}
+}
+
+// moreStandbysRemedy says how a group with that many data nodes gets another synchronous standby.
+func (c *Config) moreStandbysRemedy(dataNodes int) string {
+	switch {
+	case dataNodes > 2:
+		return "add a data node or a sync member"
+	case len(c.DataNodes()) < len(c.Peers):
+		return "turn the witness into a data node (docs/operating/witness.md)"
+	}
+	return "add a third data node (docs/operating/witness.md)"
+}
+
+// currentDataNodes returns the data nodes, and those of them that can be synchronous standbys. It
+// prefers the node's membership record, because replctl node changes no configuration file.
+func (c *Config) currentDataNodes() (data, members []string) {
+	var configured failover.Roster
+	for _, p := range c.Peers {
+		configured = append(configured, failover.Peer{Name: p.Name, Witness: p.Role == RoleWitness})
+	}
+	record, err := failover.ReadMembers(vfs.Default, filepath.Join(c.Data, datadir.Groups, c.Group))
+	if err != nil { // a start reports that
+		record = nil
+	}
+	data = record.KnownData(configured)
+	return data, slices.DeleteFunc(slices.Clone(data), func(node string) bool {
+		return hasPeer(c.DataNodes(), node) && !slices.Contains(c.Sync.Members, node)
+	})
 }

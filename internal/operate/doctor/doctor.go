@@ -157,6 +157,9 @@ func (e *diagnosis) checkSettings() {
 	}
 	for key, values := range by {
 		for _, c := range e.all {
+			if key == "sync.policy" && c.Settings[key] == "auto" {
+				continue // the default up to 0.9.0, which must not be proposed because no file may have it
+			}
 			if v, has := c.Settings[key]; has || len(c.Settings) > 0 && strings.HasPrefix(key, PeerSetting) {
 				values[v] = append(values[v], c.Node)
 			}

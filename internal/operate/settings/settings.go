@@ -33,9 +33,6 @@ const (
 const (
 	PolicyBlock  = "block"  // writes wait, then are answered with an unknown outcome
 	PolicyShrink = "shrink" // the set is reduced after shrink_after, with an alarm
-	// PolicyAuto shrinks while the cluster has a single standby, and blocks otherwise. It is a
-	// derived default, and not valid in a file.
-	PolicyAuto = "auto"
 )
 
 // Values of [Failover.Mode].
@@ -48,7 +45,7 @@ const (
 type Sync struct {
 	K           int           `key:"k" default:"auto" doc:"number of standbys that must have a write on disk before it is acknowledged (default: 1 with peers, otherwise 0)"`
 	Members     []string      `key:"members" doc:"nodes that can be synchronous standbys, as can those that peers does not list yet; the active never counts toward k (default: all peers)"`
-	Policy      string        `key:"policy" default:"auto" oneof:"block shrink" doc:"what to do when too few standbys respond: block writes, or shrink the sync set after shrink_after (default: shrink with one standby and a shared token store, otherwise block)"`
+	Policy      string        `key:"policy" default:"block" oneof:"block shrink" doc:"what to do when too few standbys respond: block writes, or shrink the sync set after shrink_after, which can leave writes on one disk; with k 1, shrink applies only while there is a single standby"`
 	ShrinkAfter time.Duration `key:"shrink_after" default:"auto" doc:"how long writes wait for an unresponsive standby before policy shrink drops it (default: only until the token has the change if its process has ended or a majority of the voters suspects it, otherwise half of limits.commit_timeout, so that those writes still succeed)"`
 }
 

@@ -10,6 +10,8 @@ type AddNodeResult struct {
 	Cluster *Cluster // the settings that were read back
 	// Differing lists the settings and files that the other nodes do not have in common.
 	Differing []string
+	// WitnessOnHost names the witness whose folder has the host of the new node, if any.
+	WitnessOnHost string
 }
 
 // AddNode writes the folder of a node that joins the cluster whose folders [Cluster.WriteFiles] put
@@ -28,13 +30,15 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 		return AddNodeResult{}, err
 	}
 	var data []nodeFolder
-	written := false
+	written, witness := false, ""
 	for _, f := range all {
 		switch other := f.node(); {
 		case other.Name == n.Name && (other.Host != n.Host || other.Witness != n.Witness):
 			return AddNodeResult{}, fmt.Errorf("%s exists with another host or role: choose another name, or move that folder away", f.dir)
 		case other.Name == n.Name:
 			written = true
+		case other.Witness && other.Host == n.Host:
+			witness = other.Name
 		case !other.Witness && other.Host != "" && other.Host != n.Host:
 			data, n.Join = append(data, f), append(n.Join, other.Host)
 		}
@@ -55,7 +59,7 @@ func AddNode(cluster, dir string, n Node) (AddNodeResult, error) {
 		return AddNodeResult{}, err
 	}
 	own, names, err := sharedFiles(models)
-	added := AddNodeResult{Cluster: c, Differing: append(keys, names...)}
+	added := AddNodeResult{Cluster: c, Differing: append(keys, names...), WitnessOnHost: witness}
 	if err != nil || written {
 		return added, err
 	}

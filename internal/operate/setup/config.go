@@ -71,6 +71,9 @@ listen: {{at .Host .Port}}
 tls: {ca: ca.crt, cert: {{.Node.Name}}.crt, key: {{.Node.Name}}.key}
 {{- if not .Join}}
 failover: {mode: automatic}
+{{- if and .SyncPolicy (not .Witness)}}
+sync: {policy: {{.SyncPolicy}}}{{if eq .SyncPolicy "shrink"}} # of two data nodes, one acknowledges writes alone while the other is down{{end}}
+{{- end}}
 {{- end}}
 {{- end}}
 {{- if not .Witness}}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"repld/internal/operate/certs"
+	"repld/internal/operate/settings"
 )
 
 // ReshardDir is the folder, in that of a data node, with the credentials with which the node
@@ -87,12 +88,23 @@ func (c *Cluster) inheritSettings() {
 	}
 	old := c.From.model.settings()
 	c.NoClientCerts = old.NoClientCerts
+	c.SyncPolicy = cmp.Or(c.SyncPolicy, c.From.syncPolicy())
 	if c.Archive != "" {
 		c.ArchiveKey = cmp.Or(c.ArchiveKey, old.ArchiveKey)
 	}
 	if c.Instance != "" {
 		c.adminPort = old.AdminPort() + instancePortOffset
 	}
+}
+
+// syncPolicy returns the policy that the operator has chosen for pairs, or "". That three data nodes
+// block says nothing about a pair.
+func (o *OldCluster) syncPolicy() string {
+	policy := valueOf(o.model.doc.get("sync.policy"))
+	if policy == settings.PolicyShrink || o.Settings().HasPairs() {
+		return policy
+	}
+	return ""
 }
 
 // checkFrom returns an error if c cannot run beside the old cluster.

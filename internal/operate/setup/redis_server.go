@@ -25,6 +25,9 @@ peers: # the same on every node
   - {name: {{.Name}}, addr: {{at .Host $.Port}}{{if .Witness}}, role: witness{{end}}}
 {{- end}}
 failover: {mode: automatic}
+{{- if and .SyncPolicy (not .Witness)}}
+sync: {policy: {{.SyncPolicy}}}{{if eq .SyncPolicy "shrink"}} # of two data nodes, one acknowledges writes alone while the other is down{{end}}
+{{- end}}
 {{- end}}
 listen: {{at "" .Port}}
 announce: {{at .Host .Port}}

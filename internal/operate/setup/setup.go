@@ -62,6 +62,8 @@ type Cluster struct {
 
 	Shards int // groups that divide the hash slots; 0 turns cluster mode off
 	Copies int // data nodes of each of several shards; default 3, if there are that many
+	// SyncPolicy is the value of sync.policy; "" omits the setting. Two data nodes need one (R41).
+	SyncPolicy string
 
 	// From is the cluster that this one replaces, or nil. It overrides Users and NoClientCerts.
 	From *OldCluster
@@ -166,15 +168,43 @@ func (c *Cluster) Check() error {
 	case c.RedisServer && (len(c.Nodes) == 1 || c.Nodes[0].Witness):
 		return errors.New("--redis-server needs the existing node first, then the new ones")
 	case len(c.Nodes) == 2:
-		return errors.New("two nodes cannot keep a majority when one fails: add a small third machine that votes and holds no data, as w=HOST:witness")
+		return errors.New("two nodes cannot keep a majority when one fails: add a third data node, as c=HOST")
 	case data == 1 && len(c.Nodes) > 1:
 		return errors.New("a single data node has no standby to fail over to: add a data node, or remove the witnesses")
 	case c.ForwardPort < 0 || c.ForwardPort > math.MaxUint16,
 		c.ForwardPort != 0 && slices.Contains([]int{c.Port, c.ClientPort, c.SentinelPort, c.AdminPort()}, c.ForwardPort):
 		return fmt.Errorf("--forward-port %d: want a port up to 65535 that nothing else uses, such as 6380", c.ForwardPort)
 	}
-	return errors.Join(c.checkShards(data), checkUsers(c.Users), c.checkInstance(), c.checkFrom(),
+	err := errors.Join(c.checkShards(data), checkUsers(c.Users), c.checkInstance(), c.checkFrom(),
 		c.checkRehearsal(), c.checkPorts())
+	if err != nil {
+		return err
+	}
+	return c.checkCopies()
+}
+
+// dataNodes returns the number of nodes that are not witnesses.
+func (c *Cluster) dataNodes() int {
+	return len(slices.DeleteFunc(slices.Clone(c.Nodes), func(n Node) bool { return n.Witness }))
+}
+
+// HasPairs reports whether the cluster, or each of its shards, has two data nodes.
+func (c *Cluster) HasPairs() bool { return cmp.Or(c.Copies, c.dataNodes()) == 2 }
+
+// checkCopies refuses pairs unless the operator has chosen a policy for them (R41). With the default
+// they could not fail over, and shrink can lose acknowledged writes.
+func (c *Cluster) checkCopies() error {
+	if !c.HasPairs() || c.SyncPolicy != "" {
+		return nil
+	}
+	remedy := "name a third data node, as c=HOST without :witness"
+	if c.Copies != 0 && c.dataNodes() == 2 {
+		remedy += ", and use --copies 3"
+	} else if c.Copies != 0 {
+		remedy = "give each shard a third data node with --copies 3"
+	}
+	return fmt.Errorf("with two data nodes, writes are on one disk while either is down, and are "+
+		"lost with that disk: %s, or accept that with --allow-one-copy", remedy)
 }
 
 func (c *Cluster) checkPorts() error {

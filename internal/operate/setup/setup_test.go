@@ -21,6 +21,9 @@ func cluster(t *testing.T, nodes ...string) *Cluster {
 		}
 		c.Nodes = append(c.Nodes, n)
 	}
+	if c.HasPairs() {
+		c.SyncPolicy = "shrink"
+	}
 	return c
 }
 
@@ -102,7 +105,7 @@ func TestSecretsAreIsolated(t *testing.T) {
 
 func TestCheck(t *testing.T) {
 	for want, nodes := range map[string][]string{
-		"a small third machine":     {"a=192.0.2.11", "b=192.0.2.12"},
+		"add a third data node":     {"a=192.0.2.11", "b=192.0.2.12"},
 		"two nodes are named a":     {"a=192.0.2.11", "a=192.0.2.12", "b=192.0.2.13"},
 		"both at 192.0.2.11":        {"a=192.0.2.11", "b=192.0.2.11", "c=192.0.2.13"},
 		"another folder":            {"users=192.0.2.11"},

@@ -132,7 +132,7 @@ func TestUpdateKeepsEdits(t *testing.T) {
 	s := newSaved(t, 0)
 	_, err := AddNode("shop", s.Dir, Node{Name: "d", Host: "192.0.2.14"})
 	noError(t, err)
-	s.edit("abw", "# slow network\nheartbeat.suspect: 3s\nsync: {members: [a, b]}\n",
+	s.edit("abw", "# slow network\nheartbeat.suspect: 3s\nsync.members: [a, b]\n",
 		"mode: automatic", "mode: automatic, preferred: b, take_back: 5m")
 	s.write(appSettings, s.read(appSettings)+"POOL=5\n")
 	result := s.update("a=192.0.2.11 d=192.0.2.14:7600 w=192.0.2.13:7600:witness -b")
@@ -155,7 +155,7 @@ func TestUpdateWarnsOfEmptiedSyncMembers(t *testing.T) {
 	s := newSaved(t, 0)
 	const staying = "a=192.0.2.11 b=192.0.2.12 w=192.0.2.13:witness"
 	s.update(staying + " c=192.0.2.14 e=192.0.2.15")
-	s.edit("abcew", "sync: {members: [c, e]}\n")
+	s.edit("abcew", "sync.members: [c, e]\n")
 	if r := s.update(staying + " -c -e"); !strings.Contains(fmt.Sprint(r.Warnings), "sync.members") {
 		t.Errorf("warnings: %q", r.Warnings)
 	}

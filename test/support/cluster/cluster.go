@@ -35,7 +35,8 @@ type Spec struct {
 	// The token section in YAML flow style, such as {store: raft}; the default depends on Automatic
 	// (processes only).
 	Token string
-	// sync.shrink_after, 0 = default; needs a shared token store (processes only).
+	// sync.shrink_after, 0 = default; needs a shared token store (processes only). With such a
+	// store, two data nodes always have sync.policy shrink.
 	Shrink time.Duration
 	// Extra YAML lines for the failover section, indented by two spaces (processes only).
 	Failover string

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"maps"
+	"slices"
 	"strings"
 
 	"repld/test/support/cluster/harness"
@@ -87,7 +88,26 @@ func (n *Node) addMembership(s harness.Settings) {
 	s["sync.k"] = spec.K
 	if spec.Shrink > 0 {
 		s["sync.policy"], s["sync.shrink_after"] = "shrink", spec.Shrink
+	} else if spec.isPairWithSharedToken() && !n.Witness {
+		s["sync.policy"] = "shrink" // as replctl init --allow-one-copy writes it
 	}
+}
+
+// isPairWithSharedToken reports whether the cluster needs sync.policy shrink to fail over, and may
+// have it.
+func (s Spec) isPairWithSharedToken() bool {
+	data := slices.DeleteFunc(slices.Clone(s.Nodes), func(n NodeSpec) bool { return n.Witness })
+	if len(data) != 2 {
+		return false
+	}
+	switch hasWitness := len(s.Nodes) > len(data); s.Token {
+	case "":
+		return s.Automatic || hasWitness
+	case "{}":
+		return hasWitness
+	}
+	isSet := func(text string) bool { return strings.Contains(s.Token, text) }
+	return slices.ContainsFunc([]string{"store: raft", "store: etcd", "shared: true"}, isSet)
 }
 
 func (n *Node) addFailover(s harness.Settings) {

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 
 	"repld/internal/operate/setup"
 	"repld/test/support/freeport"
@@ -47,7 +49,7 @@ type Group struct {
 }
 
 // Initialize runs replctl init for the declared nodes, starts them, and waits until the cluster is
-// healthy.
+// healthy. Two data nodes get --allow-one-copy.
 func (c *Cluster) Initialize(ctx context.Context) (err error) {
 	groups := max(c.spec.Init.Shards, 1)
 	if c.firstPort, err = freeport.Range(firstClientPort + groups); err != nil {
@@ -59,7 +61,11 @@ func (c *Cluster) Initialize(ctx context.Context) (err error) {
 	if groups == 1 {
 		c.Groups[0].Name = "default"
 	}
-	args := c.initFlags()
+	consent, err := c.consentFlags(ctx)
+	if err != nil {
+		return err
+	}
+	args := append(c.initFlags(), consent...)
 	for i, n := range c.Nodes {
 		n.assignInitAddresses(i)
 		args = append(args, n.initArgument())
@@ -121,6 +127,22 @@ func (c *Cluster) initFlags() []string {
 		flags = append(flags, "--archive", c.ArchiveURL())
 	}
 	return append(flags, c.spec.Init.Flags...)
+}
+
+// consentFlags returns --allow-one-copy if the cluster or its shards have two data nodes. The
+// replctl of a release up to 0.9.0 lacks that flag, and acts as if it were given.
+func (c *Cluster) consentFlags(ctx context.Context) ([]string, error) {
+	const flag = "--allow-one-copy"
+	data := slices.DeleteFunc(slices.Clone(c.Nodes), func(n *Node) bool { return n.Witness })
+	flags := strings.ReplaceAll(strings.Join(c.spec.Init.Flags, " "), "=", " ")
+	if (len(data) != 2 && !strings.Contains(flags, "--copies 2")) || strings.Contains(flags, flag) {
+		return nil, nil
+	}
+	help, err := c.Replctl(ctx, "init", "--help")
+	if err != nil || !strings.Contains(help, flag) {
+		return nil, err
+	}
+	return []string{flag}, nil
 }
 
 func (c *Cluster) initAndLaunch(ctx context.Context, args []string, nodes ...*Node) error {
