@@ -39,6 +39,7 @@ func main() {
 	timeout := flag.Duration("timeout", 0, "abort the run after this time (default: no limit)")
 	kills := flag.Int("min-kills", 0, "continue for up to three times the budget until this many SIGKILLs were sent")
 	cuts := flag.Int("min-cuts", 0, "like -min-kills, for simulated power failures")
+	rounds := flag.Int("rounds", 0, "run this many rounds of each scenario, and fail if they take far longer than the budget")
 	only := flag.String("scenarios", "", "scenarios to run, separated by commas (default: all)")
 	seed := flag.Uint64("seed", 0, "random seed for the fault schedule (default: from the clock)")
 	format := flag.String("o", "table", "output format: table, json, or replctl (internal)")
@@ -61,7 +62,7 @@ func main() {
 	}
 	redis.SetLogger(&logging.VoidLogger{}) // clients of killed nodes log many expected errors
 	o := torture.Options{Repld: cmp.Or(*repld, filepath.Join(*bin, "repld")), Failpoints: *failpoints, Dir: *dir, Budget: *budget, MinKills: *kills, MinCuts: *cuts, Seed: *seed,
-		Keep: *keep}
+		Rounds: *rounds, Keep: *keep}
 	if *only != "" {
 		o.Scenarios = strings.Split(*only, ",")
 	}

@@ -33,5 +33,5 @@
 //
 // The serial scenarios judge only what clients observe. They have their own cluster and rounds
 // (serial_*.go), network (package peernet), clients (package workload) and checker (package
-// serial). The scenario agents uses the same clients and checker.
+// serial). The scenarios agents and disk-loss use the same clients and checker.
 package torture

@@ -22,6 +22,8 @@ type Options struct {
 	// run for up to three times their share of the budget.
 	MinKills, MinCuts int
 	Scenarios         []string // names; default: all
+	// Rounds, if not 0, is the number of rounds of each scenario. The budget then only limits its time.
+	Rounds int
 	// Selects the faults, but not process scheduling; default: from the clock.
 	Seed uint64
 	// Pace is each client's pause between commands (default 1ms). Without it, the clients would

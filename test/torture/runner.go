@@ -50,6 +50,10 @@ func (p *scenarioRun) nextRound() bool {
 	switch {
 	case p.ctx.Err() != nil:
 		return false
+	case p.o.Rounds > 0:
+		if p.row.Rounds >= p.o.Rounds {
+			return false
+		}
 	case p.row.Rounds > 0 && now.After(p.hardDeadline):
 		return false
 	case p.row.Rounds > 0 && now.After(p.deadline) && p.row.Kills >= p.wantKills && p.row.Cuts >= p.wantCuts:

@@ -33,6 +33,7 @@ func scenarios() []scenario {
 		serialWitnessScenario(),
 		serialThreeScenario(),
 		agentsScenario(),
+		diskLossScenario(),
 		standbyLeaseScenario(),
 		saturationScenario(),
 		straceScenario(),

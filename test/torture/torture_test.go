@@ -81,6 +81,8 @@ func runShort(t *testing.T, name string, inShort bool) {
 	}
 	if os.Getenv("NIGHTLY") == "1" {
 		o.Budget, o.Pace = time.Minute, 0
+	} else if name == "disk-loss" {
+		o.Rounds = 4 // with each absence, and once the disk of a standby
 	}
 	if s := os.Getenv("REPLD_SEED"); s != "" {
 		n, err := strconv.ParseUint(s, 10, 64)
