@@ -17,7 +17,7 @@ func TestClientFleet(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	c := cluster.Initialized(t, harness.Spec{
-		Nodes: append(harness.Hot("a", "b"), harness.Witness("w")),
+		Nodes: harness.Hot("a", "b", "c"),
 		Init:  harness.Init{ForwardListener: true, Settings: cluster.WithSuspect(cluster.LenientSuspect)},
 	})
 	servers := clientfleet.Repld{Cluster: c.Cluster, User: c.User("app")}

@@ -18,8 +18,8 @@ import (
 // Faults: D28 (SIGKILL and removal of the data directory, beside SIGTERM, SIGKILL or SIGSTOP)
 func TestDiskLoss(t *testing.T) { runShort(t, "disk-loss", true) }
 
-// The scenario can fail: a pair with a witness acknowledges writes with one copy. Its standby does
-// not take over, so the test forces that, as an operator would have to.
+// The scenario can fail: a pair with a witness and --allow-one-copy acknowledges writes with one
+// copy. Its standby does not take over, so the test forces that, as an operator would have to.
 func TestDiskLossFindsLostWritesOfPair(t *testing.T) {
 	t.Parallel()
 	p := &scenarioRun{
@@ -27,7 +27,7 @@ func TestDiskLossFindsLostWritesOfPair(t *testing.T) {
 		rnd: rand.New(rand.NewPCG(1, 0)), log: slog.New(slog.DiscardHandler), ctx: t.Context(),
 	}
 	defer func() { cluster.Must(t, p.close(true)) }()
-	r, err := startDiskLoss(p, append(harness.Hot("a", "b"), harness.Witness("w")), "--allow-one-copy")
+	r, err := startDiskLoss(p, append(harness.Hot("a", "b"), harness.Witness("w")))
 	cluster.Must(t, err)
 
 	var faultErr error

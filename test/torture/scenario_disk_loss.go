@@ -87,10 +87,10 @@ func runDiskLoss(ctx context.Context, p *scenarioRun) error {
 	return err
 }
 
-// startDiskLoss changes none of the settings that replctl init writes with these flags.
-func startDiskLoss(p *scenarioRun, nodes []harness.NodeSpec, flags ...string) (*diskLossRun, error) {
+// startDiskLoss changes none of the settings that replctl init writes.
+func startDiskLoss(p *scenarioRun, nodes []harness.NodeSpec) (*diskLossRun, error) {
 	c, err := harness.Start(p.ctx, harness.Spec{
-		Repld: p.o.Repld, Dir: p.dir, Nodes: nodes, Init: harness.Init{Archive: true, Flags: flags},
+		Repld: p.o.Repld, Dir: p.dir, Nodes: nodes, Init: harness.Init{Archive: true},
 	})
 	if err != nil {
 		return nil, err
@@ -243,8 +243,8 @@ func (r *diskLossRun) destroy(n *harness.Node, d diskLoss) error {
 	return n.Launch()
 }
 
-// awaitSeeded waits as the manual says, and then until all nodes vote. Otherwise the next round
-// could destroy one of only two copies.
+// awaitSeeded waits as the manual says, until all nodes vote. Otherwise the next round could
+// leave only one node with data.
 func (r *diskLossRun) awaitSeeded(n *harness.Node) error {
 	if err := n.WaitReady(r.ctx); err != nil {
 		return err

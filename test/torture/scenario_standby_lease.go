@@ -13,7 +13,6 @@ import (
 
 	"repld/internal/base/failpoint"
 	"repld/internal/operate/admin"
-	"repld/test/support/cluster/harness"
 )
 
 func standbyLeaseScenario() scenario {
@@ -36,7 +35,7 @@ func runStandbyLease(_ context.Context, p *scenarioRun) error {
 	r := &leaseRun{counted: map[string]admin.NodeStatus{}}
 	c, err := startSerialCluster(p, []string{"a", "b", "w"}, func(m *member) {
 		if !m.Witness {
-			m.settings = harness.Settings{"client.standby_lease": true}
+			m.settings["client.standby_lease"] = true
 		}
 		if p.o.Failpoints != "" {
 			m.Repld = p.o.Failpoints

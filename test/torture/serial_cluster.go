@@ -48,6 +48,9 @@ func startSerialCluster(
 		if err != nil {
 			return nil, err
 		}
+		if slices.Contains(initial, witnessNames[0]) && !m.Witness {
+			m.settings["sync.policy"] = "shrink" // without it, a pair cannot fail over
+		}
 		prepare(m)
 		if slices.Contains(initial, name) {
 			c.members = append(c.members, m)

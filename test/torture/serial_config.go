@@ -52,7 +52,7 @@ func newMember(c *harness.Cluster, name string) (*member, error) {
 		}
 	}
 	n.SentinelAddr = addrs[0]
-	return &member{node: &node{Node: n}, listen: addrs[1], tcp: addrs[2:]}, nil
+	return &member{node: &node{Node: n}, listen: addrs[1], tcp: addrs[2:], settings: harness.Settings{}}, nil
 }
 
 // route returns the node's forwarding socket for a group.
