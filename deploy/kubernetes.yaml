@@ -147,7 +147,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          command: [/usr/bin/replctl, pod-update, --chart, "f0c1f388d3c09a33", repld]
+          command: [/usr/bin/replctl, pod-update, --chart, "514a2ffceca5ed78", repld]
           resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
           readinessProbe: {httpGet: {path: /readyz, port: 7680}, periodSeconds: 2, failureThreshold: 1}
 
@@ -157,7 +157,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: repld
-  annotations: {checksum/chart: "f0c1f388d3c09a33"}
+  annotations: {checksum/chart: "514a2ffceca5ed78"}
 spec:
   serviceName: repld
   replicas: 3

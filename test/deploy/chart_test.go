@@ -3,9 +3,11 @@
 package deploy
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -96,6 +98,51 @@ func TestChartValues(t *testing.T) {
 	}
 }
 
+// R41: only a value that a person has written gives the nodes the policy shrink.
+func TestChartAsksBeforeOneCopy(t *testing.T) {
+	need(t, "helm")
+	const (
+		pair   = "replicas=2,witness.enabled=true"
+		shards = "sharding.shards=2,sharding.firstNodes=3"
+		group  = "config.groups[0].name=carts,config.groups[0].nodes={db-0,db-1}"
+	)
+	for set, third := range map[string]string{
+		pair:                                "Turn the witness into a data node",
+		pair + ",allowOneCopy=null":         "replicas=3", // as with --reuse-values from 0.9.0
+		pair + ",credentials.generate=true": "replicas=3",
+		pair + ",config.groups[0].name=a,config.groups[0].sync.policy=shrink,config.groups[1].name=b": "replicas=3",
+		shards + ",sharding.copies=2":                                  "sharding.copies=3",
+		"sharding.shards=2,sharding.firstNodes=2,witness.enabled=true": "sharding.firstNodes",
+		group: "three in its nodes",
+	} {
+		_, err := try("helm", "template", "db", chart, "--set", set)
+		want := "(?s)Add a third data node.*" + third + ".*allowOneCopy=true"
+		if !regexp.MustCompile(want).MatchString(fmt.Sprint(err)) {
+			t.Errorf("%s: got %v, want %s", set, err, want)
+		}
+	}
+	for set, want := range map[string]string{
+		"replicas=3":                         "block",
+		"witness.enabled=true":               "block",
+		shards:                               "block",
+		pair + ",allowOneCopy=true":          "shrink",
+		pair + ",config.sync.policy=shrink":  "shrink",
+		pair + ",config.sync.policy=block":   "block",
+		pair + `,config.sync\.policy=shrink`: "shrink",
+		pair + `,config.sync\.policy=shrink,allowOneCopy=true`: "shrink",
+		pair + ",config.sync.k=1,allowOneCopy=true":            "shrink",
+		shards + ",sharding.copies=2,allowOneCopy=true":        "shrink",
+		group + ",allowOneCopy=true":                           "shrink",
+		group + ",config.groups[0].sync.policy=shrink":         "shrink",
+	} {
+		for _, g := range loadPodConfig(t, run(t, "helm", "template", "db", chart, "--set", set), "db-0").GroupConfigs() {
+			if g.Sync.Policy != want {
+				t.Errorf("%s: group %s has the policy %s, want %s", set, g.Group, g.Sync.Policy, want)
+			}
+		}
+	}
+}
+
 // Argo CD renders the chart again at each comparison, and runs the hooks before all else.
 func TestGeneratedCredentialsRenderTheSame(t *testing.T) {
 	need(t, "helm")
@@ -169,13 +216,15 @@ func TestMistakesOfADependentChart(t *testing.T) {
 func TestChartConfigurations(t *testing.T) {
 	need(t, "helm")
 	for _, values := range []string{
-		`{"replicas": 2, "forwardService": true, "archive": {"url": "file:///backup", "encrypted": true},
+		`{"replicas": 2, "allowOneCopy": true, "forwardService": true, "archive": {"url": "file:///backup", "encrypted": true},
 			"config": {"token": {"election": "900ms"}, "failover.lease": "400ms", "sentinel": {"name": "main"}, "sync": {"k": 1}}}`,
-		`{"replicas": 2, "config": {"groups": [{"name": "default"}, {"name": "orders", "client": {"tcp": ":6381"}}]}}`,
-		`{"config": {"groups": [{"name": "carts", "nodes": ["db-0", "db-1"]}, {"name": "orders", "client": {"tcp": ":6381"}}]}}`,
+		`{"replicas": 2, "allowOneCopy": true,
+			"config": {"groups": [{"name": "default"}, {"name": "orders", "client": {"tcp": ":6381"}}]}}`,
+		`{"allowOneCopy": true,
+			"config": {"groups": [{"name": "carts", "nodes": ["db-0", "db-1"]}, {"name": "orders", "client": {"tcp": ":6381"}}]}}`,
 		`{"sharding": {"shards": 1}}`,
 		`{"credentials": {"generate": true}}`,
-		`{"replicas": 2, "sharding": {"shards": 3, "firstNodes": 2}}`,
+		`{"replicas": 2, "allowOneCopy": true, "sharding": {"shards": 3, "firstNodes": 2}}`,
 		`{"replicas": 7, "sharding": {"shards": 3, "firstNodes": 6}}`,
 	} {
 		out := run(t, "helm", "template", "db", chart, "--set", "witness.enabled=true", "--set-json", values)

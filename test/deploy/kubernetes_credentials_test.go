@@ -186,7 +186,7 @@ func checkRights(t *testing.T) {
 
 // testInsecureClients serves a client that has only a host, a port and a password.
 func testInsecureClients(t *testing.T) {
-	dir := installExample(t, ",repld.insecureClients.enabled=true,repld.replicas=2,repld.witness.enabled=true")
+	dir := installExample(t, ",repld.insecureClients.enabled=true,repld.replicas=2,repld.witness.enabled=true,repld.allowOneCopy=true")
 	findCounter(t).verify(t, "the start of an agent without TLS")
 	s := readSecrets(t)
 	do := func(addr, user, password string, command ...any) error {

@@ -49,7 +49,8 @@ func TestKubernetes(t *testing.T) {
 			updateWithPodDown(t, w, "repld", "repld-0", func() { shell(t, dir, documented(t, ownSecretPage, "Restart the pods")) })
 		})
 		t.Run("chart with a witness", func(t *testing.T) {
-			dir := deployAsDocumented(t, "Deploy with Helm")
+			dir := newDeployment(t, "../../deploy")
+			shell(t, dir, pairInstallation(t)+",allowOneCopy=true")
 			checkOwnKeyOnly(t, dir, "db-witness-0")
 			w := startWriter(t, sentinelClient(t, dir, "shop"), 50*time.Millisecond)
 			testPods(t, "db", dir, w)
@@ -62,6 +63,10 @@ func TestKubernetes(t *testing.T) {
 					testResize(t, dir, w)
 				}
 			})
+			if versionOf(tree) == lastWithDerivedShrink {
+				t.Run("pair allows one copy", func(t *testing.T) { testPairAllowsOneCopy(t, tree) })
+				t.Run("pair gets a third data node", func(t *testing.T) { testPairGetsThirdNode(t, tree) })
+			}
 		}
 		t.Run("no updater", func(t *testing.T) { testUpgradeWithoutUpdater(t, released[0]) })
 		t.Run("shards", testShards)
@@ -94,10 +99,11 @@ func newDeployment(t *testing.T, deploy string) (dir string) {
 	return dir
 }
 
-// sentinelClient returns a client for a master of the release db.
+// sentinelClient returns a client for a master of the release db, whose third node may be a witness.
 func sentinelClient(t *testing.T, dir, master string) redis.UniversalClient {
 	o := appOptions(t, dir)
-	o.MasterName, o.Addrs = master, []string{"db-0.db:26379", "db-1.db:26379", "db-witness-0.db-witness:26379"}
+	o.MasterName = master
+	o.Addrs = []string{"db-0.db:26379", "db-1.db:26379", "db-2.db:26379", "db-witness-0.db-witness:26379"}
 	return redis.NewUniversalClient(o)
 }
 

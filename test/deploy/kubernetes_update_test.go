@@ -123,35 +123,43 @@ func testUpgradeWithoutUpdater(t *testing.T, released string) {
 
 // testUpgrade upgrades a cluster from the chart and image of a release.
 func testUpgrade(t *testing.T, released string) (string, *writer) {
-	dir := newDeployment(t, released+"/deploy")
 	install := strings.TrimSpace(documented(t, ownSecretPage, "Deploy with Helm"))
-	shell(t, dir, strings.Replace(install, "--set ", "--set antiAffinity.required=false,", 1))
+	dir, w := installReleased(t, released, install+",antiAffinity.required=false")
+	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Upgrade")) })
+	checkUpgraded(t, w, released)
+	return dir, w
+}
+
+// installReleased runs install with the chart of a release, and then puts this chart in its place.
+func installReleased(t *testing.T, released, install string) (string, *writer) {
+	dir := newDeployment(t, released+"/deploy")
+	shell(t, dir, install)
 	w := startWriter(t, sentinelClient(t, dir, "shop"), 50*time.Millisecond)
 	w.verify(t, "the start of "+versionOf(released))
-
 	run(t, "rm", "-r", dir+"/deploy")
 	run(t, "cp", "-r", "../../deploy", dir)
-	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Upgrade")) })
+	return dir, w
+}
+
+func checkUpgraded(t *testing.T, w *writer, released string) {
 	w.verify(t, "the upgrade")
 	images := run(t, "kubectl", "get", "pods", "-o", "jsonpath={..containers[*].image}")
 	if strings.Contains(images, ":"+versionOf(released)) {
 		t.Errorf("the pods run %s", images)
 	}
-	return dir, w
 }
 
 // testResize adds and removes a node, and grows the volumes.
 func testResize(t *testing.T, dir string, w *writer) {
 	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, ownSecretPage, "Add a node")) })
-	eventually(t, "kubectl", "exec", "db-2", "--", "replctl", "switchover", "db-2")
+	eventually(t, "kubectl", "exec", "db-3", "--", "replctl", "switchover", "db-3")
 	w.verify(t, "a switchover to the new node")
 
-	_, err := try("helm", "upgrade", "db", chart, "--reuse-values", "--set", "replicas=2")
-	if err == nil || !strings.Contains(err.Error(), "replctl node remove db-2") {
+	_, err := try("helm", "upgrade", "db", chart, "--reuse-values", "--set", "replicas=3")
+	if err == nil || !strings.Contains(err.Error(), "replctl node remove db-3") {
 		t.Errorf("fewer replicas than voters: %v", err)
 	}
-	third := strings.NewReplacer("db-3", "db-2", "replicas=3", "replicas=2")
-	keepsQuorum(t, 3, func() { shell(t, dir, third.Replace(documented(t, "kubernetes.md", "Remove a node"))) })
+	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Remove a node")) })
 	w.verify(t, "removing a node")
 	activeOfGroup(t, "default") // waits until there is no alarm
 
@@ -163,7 +171,7 @@ func testResize(t *testing.T, dir string, w *writer) {
 	shell(t, dir, documented(t, "kubernetes.md", "Grow the volumes"))
 	w.verify(t, "growing the volumes")
 	sizes := run(t, "kubectl", "get", "pvc", "-l", "app=db", "-o", "jsonpath={..spec.resources.requests.storage}")
-	if now := nodeProcesses(); sizes != "40Gi 40Gi" || !maps.Equal(now, before) {
+	if now := nodeProcesses(); sizes != "40Gi 40Gi 40Gi" || !maps.Equal(now, before) {
 		t.Errorf("the claims have %s; the processes were %v, and are %v", sizes, before, now)
 	}
 	run(t, "helm", "upgrade", "db", chart, "--reuse-values", "--set", "updater.enabled=false")

@@ -2,7 +2,7 @@
 
 fullnameOverride: ""   # used in place of the release's name; keep it after the installation
 cluster: shop          # the name given to replctl init
-replicas: 3            # data nodes: at least 3, or 2 with a witness
+replicas: 3            # data nodes: at least 3, or 2 with a witness and allowOneCopy
 secret: ""             # your Secret with the keys and the password; default: the release's name
 reshardSecret: ""      # Secret with the login for replctl reshard, mounted at /reshard
 acl: false             # true: load users from the Secret's users.acl
@@ -46,7 +46,7 @@ envFrom: []
 sharding:
   shards: 0            # groups on the ports from 6379 on; 0: no cluster mode
   firstNodes: 0        # with several shards: replicas at the installation
-  copies: 3            # data nodes of each shard: 3, or 2 and a witness
+  copies: 3            # data nodes of each shard: 3, or 2 with allowOneCopy
   slotSpace: ""        # default: derived from the namespace and the release's name
 
 # Backups and log archiving. The credentials come from envFrom or the ServiceAccount's role.
@@ -69,6 +69,10 @@ updater:
 
 # Nodes that replctl node remove has removed. Lowering replicas is refused for any other.
 removedNodes: []
+
+# Permits two data nodes, also in a shard or a group, and sets sync.policy to shrink. While one of
+# them is down or stalls, writes are acknowledged with one copy, and are lost with that disk.
+allowOneCopy: false
 
 # A node that votes and holds no data.
 witness:

@@ -44,7 +44,38 @@
 {{- $defaultGroup := not (or $sharded $groups) }}
 {{- range $groups }}{{ if eq .name "default" }}{{ $defaultGroup = true }}{{ end }}{{ end }}
 {{- $defaults := include "repld.defaults" (dict "root" . "role" "data" "defaultGroup" $defaultGroup) | fromYaml }}
+{{- if and .Values.allowOneCopy (not (include "repld.syncPolicy" .Values.config)) }}
+{{- $_ := set $defaults "sync" (dict "policy" "shrink") }}
+{{- end }}
 {{- mergeOverwrite $defaults (deepCopy .Values.config) | toYaml }}
+{{- end }}
+
+{{/* The setting sync.policy of a configuration or of one of its groups, in either spelling. */}}
+{{- define "repld.syncPolicy" -}}
+{{ get . "sync.policy" | default (.sync).policy | default "" }}
+{{- end }}
+
+{{/*
+Refuses a group of two data nodes for which nobody has chosen a sync policy. It would get block, so
+it could not fail over, and the updater could not replace its pods.
+*/}}
+{{- define "repld.checkCopies" -}}
+{{- $config := include "repld.dataConfig" . | fromYaml }}
+{{- range $config.groups | default (list dict) }}
+{{- $copies := len (.nodes | default (until (int $.Values.replicas))) }}
+{{- if and (eq $copies 2) (not (include "repld.syncPolicy" $config)) (not (include "repld.syncPolicy" .)) }}
+{{- $subject := "the cluster" }}
+{{- $third := "set replicas=3,witness.enabled=false. For an existing cluster, follow \"Turn the witness into a data node\" in docs/operating/kubernetes.md" }}
+{{- if gt (int (include "repld.added" $ | fromYaml).sharding.shards) 1 }}
+{{- $subject = "each shard" }}
+{{- $third = "set sharding.copies=3, and at least 3 for replicas and sharding.firstNodes. Existing shards keep their members, so reshard into such a release" }}
+{{- else if .nodes }}
+{{- $subject = print "the group " .name }}
+{{- $third = "name three in its nodes. An existing group keeps its members, so first change those as in docs/operating/members.md" }}
+{{- end }}
+{{- fail (printf "%s has two data nodes, so a write has only one copy while either is down. Choose one of these:\n  - Add a third data node: %s.\n  - Accept that the loss of one disk can lose acknowledged writes: set allowOneCopy=true." $subject $third) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "repld.defaults" -}}
@@ -121,7 +152,7 @@ slots: 0-16383
 {{- end }}
 {{- $copies := int ($sharding.copies | default 3 | min $nodes) }}
 {{- if and (eq $nodes 2) (not .Values.witness.enabled) }}
-{{- fail "a shard needs three voters: set sharding.firstNodes=3 or witness.enabled=true" }}
+{{- fail "a shard needs three voters: set sharding.firstNodes=3. Two data nodes need witness.enabled=true and allowOneCopy=true" }}
 {{- end }}
 slot_space: {{ $sharding.slotSpace | default (list .Release.Namespace (include "repld.name" $) | toJson | sha256sum | trunc 32) | quote }}
 groups:

@@ -14,7 +14,7 @@
 {{/* The StatefulSets by role: the data nodes and, if enabled, the witness. */}}
 {{- define "repld.sets" -}}
 {{- if and (lt (int .Values.replicas) 3) (not .Values.witness.enabled) }}
-{{- fail "automatic failover needs three voters: set replicas=3 or witness.enabled=true" }}
+{{- fail "automatic failover needs three voters: set replicas=3. Two data nodes need witness.enabled=true and allowOneCopy=true" }}
 {{- end }}
 {{- $suffix := printf ".%s" (include "repld.domain" .) | trimSuffix "." }}
 data:

@@ -3,6 +3,7 @@
 {{- $generate := $added.credentials.generate }}
 {{- $insecure := $added.insecureClients.enabled }}
 {{- include "repld.checkCredentials" . }}
+{{- include "repld.checkCopies" . }}
 {{- include "repld.checkRemovals" . }}
 {{- include "repld.checkChanges" . }}
 {{- range $role, $set := include "repld.sets" . | fromYaml }}
