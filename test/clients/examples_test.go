@@ -25,10 +25,10 @@ import (
 // machine has fallen silent, whichever Sentinel or listener they were using. They must also start
 // while the first of their addresses is silent (R39).
 //
-// Faults: W8 (power-off of the active, the standby and the witness under the examples)
+// Faults: W8 (power-off of the active and of a standby under the examples)
 func TestExamplesSurvivePowerOff(t *testing.T) {
 	e := newExamples(t, harness.Init{Settings: cluster.WithSuspect(time.Second)})
-	for _, role := range []string{"active", "standby", "witness"} {
+	for _, role := range []string{"active", "standby"} {
 		e.survive(role, "power-off", (*cluster.Node).PowerOff).PowerOn()
 	}
 	// A library that reconnects at once gets the announcement of the new active in mid-search.
@@ -85,9 +85,7 @@ var libraries = []string{"go-redis", "ioredis", "redis-py"}
 func newExamples(t *testing.T, init harness.Init) *examples {
 	e := &examples{t: t, programs: buildExamples(t), env: os.Environ()}
 	init.ForwardListener = true
-	e.c = cluster.Initialized(t, harness.Spec{
-		Nodes: append(harness.Hot("a", "b"), harness.Witness("w")), Network: harness.Namespaces, Init: init,
-	})
+	e.c = cluster.Initialized(t, harness.Spec{Network: harness.Namespaces, Init: init})
 	e.folder = e.c.InitPath(setup.UsersDir, "app")
 	text, err := os.ReadFile(filepath.Join(e.folder, setup.ConnectionFile))
 	cluster.Must(t, err)
@@ -119,8 +117,9 @@ func buildExamples(t *testing.T) map[string][]string {
 // roles waits until the cluster is healthy, and returns its nodes by role.
 func (e *examples) roles() map[string]*cluster.Node {
 	e.c.WaitHealthy()
-	active, _ := e.c.WaitActive(0, limit, "w")
-	return map[string]*cluster.Node{"active": active, "standby": e.c.Others(active.Name)[0], "witness": e.c.Node("w")}
+	active, _ := e.c.WaitActive(0, limit)
+	standbys := e.c.Others(active.Name)
+	return map[string]*cluster.Node{"active": active, "standby": standbys[0], "standby: second": standbys[1]}
 }
 
 // allWays returns each example on each Sentinel and forwarding listener, and on the socket of home.
@@ -131,9 +130,7 @@ func (e *examples) allWays(nodes map[string]*cluster.Node, home *cluster.Node) m
 		ways["socket: "+program] = way{program, "socket", "REDIS_SOCKET=" + home.Socket}
 	}
 	for role, n := range nodes {
-		if !n.Witness {
-			ways["forwarding listener of the "+role] = e.viaListener(n)
-		}
+		ways["forwarding listener of the "+role] = e.viaListener(n)
 		where := " on another Sentinel: " + role
 		if role == "active" {
 			where = " on the active's Sentinel"
@@ -153,9 +150,7 @@ func (e *examples) waysBeginningWith(n *cluster.Node) map[string]way {
 	for _, program := range append([]string{"client"}, libraries...) {
 		ways["new "+program] = e.viaSentinel(program, n)
 	}
-	if !n.Witness {
-		ways["new forwarding listener"] = e.viaListener(n)
-	}
+	ways["new forwarding listener"] = e.viaListener(n)
 	return ways
 }
 
@@ -166,7 +161,8 @@ func (e *examples) viaSentinel(program string, first *cluster.Node) way {
 }
 
 func (e *examples) viaListener(first *cluster.Node) way {
-	return viaAddresses(first.ForwardAddr, e.c.Others(first.Name)[0].ForwardAddr)
+	others := e.c.Others(first.Name)
+	return viaAddresses(first.ForwardAddr, others[0].ForwardAddr, others[1].ForwardAddr)
 }
 
 func viaAddresses(addrs ...string) way {

@@ -61,12 +61,9 @@ func TestOutages(t *testing.T) {
 	}
 }
 
-// prepareRouting starts repld-address on a data node's machine, and returns the node's settings for
+// prepareRouting starts repld-address on a node's machine, and returns the node's settings for
 // that and for HAProxy's health check.
 func prepareRouting(t *testing.T, n *harness.Node) harness.Settings {
-	if n.Witness {
-		return nil
-	}
 	socket := filepath.Join(filepath.Dir(n.Socket), "address")
 	cmd := n.Command(cluster.Binary(t, "repld-address"),
 		"--address", virtualIP+"/24", "--user", strconv.Itoa(os.Getuid()), "--socket", socket)
@@ -80,7 +77,8 @@ func prepareRouting(t *testing.T, n *harness.Node) harness.Settings {
 func (e *examples) startProxy() {
 	text, err := os.ReadFile("../../deploy/haproxy.cfg")
 	cluster.Must(e.t, err)
-	here := strings.NewReplacer("192.0.2.11:6379", e.c.Node("a").TCP, "192.0.2.12:6379", e.c.Node("b").TCP)
+	here := strings.NewReplacer("192.0.2.11:6379", e.c.Node("a").TCP, "192.0.2.12:6379", e.c.Node("b").TCP,
+		"192.0.2.13:6379", e.c.Node("c").TCP)
 	file := filepath.Join(e.c.Dir, "haproxy.cfg")
 	cluster.Must(e.t, os.WriteFile(file, []byte(here.Replace(string(text))), 0o600))
 	e.startCommand("haproxy", e.c.ClientMachine().Command(testenv.Program(e.t, "haproxy"), "-db", "-f", file))

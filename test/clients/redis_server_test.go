@@ -20,9 +20,8 @@ import (
 	"repld/test/support/testenv"
 )
 
-// Sidekiq keeps one address and password, while its Redis is replaced by repld redis-server, gets a
-// standby and a witness as the manual describes, fails over, and gets another standby. Jobs wait
-// across each step.
+// Sidekiq keeps one address and password, while its Redis is replaced by repld redis-server, gets two
+// standbys as the manual describes, fails over, and gets a third. Jobs wait across each step.
 func TestQueueFromRedisToCluster(t *testing.T) {
 	testenv.Long(t)
 	const password = "sesame"
@@ -33,7 +32,7 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	}
 	dir := t.TempDir()
 	hosts := map[string]string{
-		"a": "127.0.0.1", "b": "127.0.0.2", "w": "127.0.0.3", "c": "127.0.0.4",
+		"a": "127.0.0.1", "b": "127.0.0.2", "c": "127.0.0.3", "d": "127.0.0.4",
 	}
 	_, port, _ := net.SplitHostPort(cluster.FreeAddr(t))
 	_, peerPort, _ := net.SplitHostPort(cluster.FreeAddr(t))
@@ -91,10 +90,9 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	a = proctest.Start(t, command("a", repld, "redis-server"+options("a")))
 	work("the import")
 
-	replctl("", "init redis a=127.0.0.1 b=127.0.0.2 w=127.0.0.3:witness "+
-		"--redis-server --port "+peerPort)
-	startMember("w", "--data .")
+	replctl("", "init redis a=127.0.0.1 b=127.0.0.2 c=127.0.0.3 --redis-server --port "+peerPort)
 	startMember("b", "redis-server"+options("b"))
+	startMember("c", "redis-server"+options("c"))
 	cluster.Must(t, a.Stop(syscall.SIGTERM, limit))
 	a = startMember("a", "redis-server --dir .."+options("a")) // not the directory with its data
 	cluster.Until(t, limit, func() error {
@@ -108,7 +106,7 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	a = startMember("a", "redis-server"+options("a"))
 	awaitWaitingJobs("a", maxPendingJobs)
 	replctl("a", "wait --nodes --timeout 1m")
-	cluster.Until(t, limit, func() error { // it fails unless b would take over
+	cluster.Until(t, limit, func() error { // it fails unless a standby would take over
 		return command("a", cluster.Binary(t, "replctl"), "status").Run()
 	})
 
@@ -144,16 +142,17 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	if err := a.Wait(limit); err != nil || !strings.Contains(a.Output(), "Restore a backup") {
 		t.Fatal(err, a.Output())
 	}
-	cluster.Must(t, command("a", "mv", "dump.rdb.load dump.rdb ../w").Run())
+	cluster.Must(t, os.Mkdir(filepath.Join(dir, "saved"), 0o700))
+	cluster.Must(t, command("a", "mv", "dump.rdb.load dump.rdb ../saved").Run())
 	startMember("a", "redis-server"+options("a"))
 	awaitWaitingJobs("a", maxPendingJobs)
 	cluster.Must(t, command("a", "redis-cli", "-e -p "+port+" -a "+password+" FLUSHALL").Run())
-	replctl("a", "import ../w/dump.rdb")
+	replctl("a", "import ../saved/dump.rdb")
 
-	replctl("", "init redis --add c="+hosts["c"])
-	startMember("c", "redis-server"+options("c"))
-	replctl("b", "node add c --timeout 1m --addr "+hosts["c"]+":"+peerPort)
-	awaitWaitingJobs("c", maxPendingJobs)
+	replctl("", "init redis --add d="+hosts["d"])
+	startMember("d", "redis-server"+options("d"))
+	replctl("b", "node add d --timeout 1m --addr "+hosts["d"]+":"+peerPort)
+	awaitWaitingJobs("d", maxPendingJobs)
 }
 
 func TestFixtureOfNpmStartsIt(t *testing.T) {

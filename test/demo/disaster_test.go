@@ -14,7 +14,6 @@ import (
 
 	"repld/internal/base/plural"
 	"repld/test/support/cluster"
-	"repld/test/support/cluster/harness"
 	"repld/test/support/sharded"
 	"repld/test/support/testenv"
 )
@@ -40,10 +39,7 @@ type disaster struct {
 func survive(t *testing.T, shards int) {
 	d := &disaster{timeline: timeline{time.Now()}, t: t}
 	title("A cluster with %s, and an application that uses TLS", plural.Count(uint64(shards), "shard"))
-	d.cluster = sharded.Start(t, sharded.Spec{
-		Nodes: append(harness.Hot("a", "b"), harness.Witness("w")), Shards: shards, Archive: true,
-		Suspect: cluster.LenientSuspect,
-	})
+	d.cluster = sharded.Start(t, sharded.Spec{Shards: shards, Archive: true, Suspect: cluster.LenientSuspect})
 	d.client = d.cluster.Client("app")
 	d.write(1000)
 	d.replctl(d.cluster.Nodes[0], "backup create")

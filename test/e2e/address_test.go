@@ -49,9 +49,7 @@ func (s *vipHost) run(program string, args ...string) *proc.Process {
 func (s *vipHost) startNode() {
 	run := filepath.Join(s.dir, s.Name)
 	args := []string{"--config", filepath.Join(s.dir, "shop", s.Name, "repld.yml"), "--data", run + ".data", "--admin-socket", run + ".admin", "--admin-http", ""}
-	if s.Name != "w" {
-		args = append(args, "--client-socket", run+".client", "--client-address-from", run+".address", "--failover-backoff", "0s")
-	}
+	args = append(args, "--client-socket", run+".client", "--client-address-from", run+".address", "--failover-backoff", "0s")
 	s.node = s.run("repld", args...)
 }
 
@@ -80,13 +78,13 @@ func (s *vipHost) hasAddress() (found bool, err error) {
 func TestSharedAddress(t *testing.T) {
 	t.Parallel()
 	rounds := rounds(t, 4)
-	machines := cluster.Machines(t, "a", "b", "w", "client")
+	machines := cluster.Machines(t, "a", "b", "c", "client")
 	dir := t.TempDir()
 	args := []string{"init", "shop", "--dir", filepath.Join(dir, "shop"), "--address", sharedAddress + "/24"}
 	stations := map[string]*vipHost{}
-	for _, name := range []string{"a", "b", "w"} {
+	for _, name := range []string{"a", "b", "c"} {
 		stations[name] = &vipHost{Host: machines.Host(name), t: t, dir: dir}
-		args = append(args, name+"="+machines.Host(name).IP+map[string]string{"w": ":witness"}[name])
+		args = append(args, name+"="+machines.Host(name).IP)
 	}
 	if out, err := exec.Command(cluster.Binary(t, "replctl"), args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -101,9 +99,8 @@ func TestSharedAddress(t *testing.T) {
 			}
 		}
 	})
-	stations["a"].startVIPDaemon()
-	stations["b"].startVIPDaemon()
 	for _, s := range stations {
+		s.startVIPDaemon()
 		s.startNode()
 	}
 	user := filepath.Join(dir, "shop", "users", "app")
@@ -141,40 +138,34 @@ func TestSharedAddress(t *testing.T) {
 		return nil
 	}
 
-	holder := func() *vipHost {
+	holder := func(former *vipHost) *vipHost {
 		t.Helper()
 		var at *vipHost
 		cluster.Until(t, time.Minute, func() error {
 			if err := write(); err != nil {
 				return err
 			}
-			for _, s := range []*vipHost{stations["a"], stations["b"]} {
-				if has, err := s.hasAddress(); err != nil || has {
+			for _, s := range stations {
+				if has, err := s.hasAddress(); err != nil || (has && s != former) {
 					at = s
 					return err
 				}
 			}
-			return errors.New("no node has the address")
+			return errors.New("no new active has the address")
 		})
 		return at
 	}
-	active := holder()
-	both := watchOverlap(t, stations["a"], stations["b"])
+	active := holder(nil)
+	both := watchOverlap(t, stations)
 	defer both()
 	silences := make([][]time.Duration, len(hostFaults))
 	for round := range rounds {
-		other := stations[map[string]string{"a": "b", "b": "a"}[active.Name]]
 		waitFailoverReady(t, filepath.Join(dir, active.Name+".admin"))
 		kind := round % len(hostFaults)
 		pain, began := hostFaults[kind], time.Now()
 		pain.hurt(active)
 		silences[kind] = append(silences[kind], firstSuccess(t, write).Sub(began))
-		cluster.Until(t, time.Minute, func() error { // a lease may lapse for a moment
-			if has, err := other.hasAddress(); err != nil || !has {
-				return fmt.Errorf("round %d, %s: a write was answered, and %s does not have the address (%v)", round, pain.name, other.Name, err)
-			}
-			return nil
-		})
+		other := holder(active)
 		pain.heal(active)
 		active = other
 	}
@@ -220,8 +211,8 @@ func waitFailoverReady(t *testing.T, admin string) {
 }
 
 // watchOverlap polls which machines hold the address. The returned function stops polling and
-// returns the longest time for which both held it.
-func watchOverlap(t *testing.T, a, b *vipHost) func() time.Duration {
+// returns the longest time for which several held it.
+func watchOverlap(t *testing.T, hosts map[string]*vipHost) func() time.Duration {
 	stop := make(chan struct{})
 	var longest time.Duration
 	var watching sync.WaitGroup
@@ -234,14 +225,19 @@ func watchOverlap(t *testing.T, a, b *vipHost) func() time.Duration {
 			case <-time.After(20 * time.Millisecond):
 			}
 			looked := time.Now()
-			first, err := a.hasAddress()
-			second, err2 := b.hasAddress()
-			if err := errors.Join(err, err2); err != nil {
-				t.Error(err)
-				return
+			holders := 0
+			for _, s := range hosts {
+				has, err := s.hasAddress()
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				if has {
+					holders++
+				}
 			}
 			switch {
-			case !first || !second:
+			case holders < 2:
 				since = time.Time{}
 			case since.IsZero():
 				since = time.Now()

@@ -124,21 +124,21 @@ func TestUnitsVerified(t *testing.T) {
 func TestHAProxy(t *testing.T) {
 	t.Parallel()
 	need(t, "haproxy", "haproxy")
-	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1, Sentinel: true, Web: true})
-	a, b, addr := c.Node("a"), c.Node("b"), cluster.FreeAddr(t)
+	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Sentinel: true, Web: true})
+	a, next, addr := c.Node("a"), c.Node("c"), cluster.FreeAddr(t)
 	a.MustPromote()
 	server := func(n *cluster.Node) string {
 		_, port, _ := net.SplitHostPort(n.Web)
 		return n.TCP + " port " + port
 	}
 	config := copyDeployFile(t, "haproxy.cfg",
-		"bind :6379", "bind "+addr, "192.0.2.11:6379", server(a), "192.0.2.12:6379", server(b))
+		"bind :6379", "bind "+addr, "192.0.2.11:6379", server(a), "192.0.2.12:6379", server(c.Node("b")), "192.0.2.13:6379", server(next))
 	proctest.Start(t, exec.Command("haproxy", "-db", "-f", config))
 	client := redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1})
 	defer client.Close()
 	cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), "before", 1, 0).Err() })
 	var idle net.Conn
-	// Both backends count as up until the first health check.
+	// All backends count as up until the first health check.
 	cluster.Until(t, time.Minute, func() (err error) {
 		if idle, err = net.Dial("tcp", addr); err != nil {
 			return err
@@ -153,42 +153,43 @@ func TestHAProxy(t *testing.T) {
 	})
 	defer idle.Close()
 
-	switchTo(t, a, b)
+	switchTo(t, a, next)
 	_ = idle.SetReadDeadline(time.Now().Add(time.Minute))
 	if _, err := io.ReadAll(idle); os.IsTimeout(err) {
 		t.Error("a connection to the former active stays open")
 	}
 	cluster.Until(t, time.Minute, func() error { return client.Set(t.Context(), "after", 1, 0).Err() })
-	if n, err := b.Redis().Exists(t.Context(), "before", "after").Result(); n != 2 {
-		t.Errorf("b has %d of the keys: %v", n, err)
+	if n, err := next.Redis().Exists(t.Context(), "before", "after").Result(); n != 2 {
+		t.Errorf("c has %d of the keys: %v", n, err)
 	}
 }
 
 // TestHAProxyFollowsMajority checks that deploy/haproxy.cfg keeps its connections to an active that
-// has lost its standby, and closes them once that has lost its majority too.
+// has lost one standby, and closes them once it has lost the other, and with it its majority.
 //
-// Faults: W1 (power-off of the standby and then the witness behind HAProxy)
+// Faults: W1 (power-off of one standby and then the other behind HAProxy)
 func TestHAProxyFollowsMajority(t *testing.T) {
 	testenv.Long(t)
 	t.Parallel()
 	need(t, "haproxy", "haproxy")
 	c := cluster.Initialized(t, harness.Spec{
-		Nodes: append(harness.Hot("a", "b"), harness.Witness("w")), Network: harness.Namespaces,
+		Network: harness.Namespaces,
 		Init: harness.Init{Flags: []string{"--also", "127.0.0.1"}, Settings: func(n *harness.Node) harness.Settings {
 			return harness.Settings{ // only the proxy can close a connection within this test
 				"admin.http": n.Host + ":7680", "failover.step_down": "10m", "heartbeat.suspect": "2s", "failover.lease": "2s",
 			}
 		}},
 	})
-	active, _ := c.WaitActive(0, waitLong, "w")
-	standby := c.Others(active.Name)[0]
-	config := copyDeployFile(t, "haproxy.cfg", "192.0.2.11:6379", active.TCP, "192.0.2.12:6379", standby.TCP)
+	active, _ := c.WaitActive(0, waitLong)
+	standbys := c.Others(active.Name)
+	config := copyDeployFile(t, "haproxy.cfg",
+		"192.0.2.11:6379", active.TCP, "192.0.2.12:6379", standbys[0].TCP, "192.0.2.13:6379", standbys[1].TCP)
 	proctest.Start(t, c.ClientMachine().Command("haproxy", "-db", "-f", config))
 	proxy := active.OverTLS(c.User("app"))
 	proxy.Addr = "127.0.0.1:6379"
 	client := c.Connect(proxy)
 	var conn *redis.Conn
-	// Both backends count as up until the first health check.
+	// All backends count as up until the first health check.
 	cluster.Until(t, waitLong, func() error {
 		conn = client.Conn()
 		err := conn.Incr(t.Context(), "count").Err()
@@ -199,10 +200,10 @@ func TestHAProxyFollowsMajority(t *testing.T) {
 	})
 	defer conn.Close()
 
-	standby.PowerOff()
+	standbys[0].PowerOff()
 	cluster.Must(t, conn.Incr(t.Context(), "count").Err())
 	cluster.Must(t, conn.Ping(t.Context()).Err())
-	c.Node("w").PowerOff()
+	standbys[1].PowerOff()
 	cluster.Until(t, waitLong, func() error {
 		if err := conn.Ping(t.Context()).Err(); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
 			return errors.Join(errors.New("the connection is open"), err)

@@ -42,11 +42,11 @@ func (s *initCluster) doctor(node string) (found []admin.Finding, code int, err 
 // TestDoctorFindsNothing checks that doctor finds no problems on any node of a healthy cluster.
 // Findings about the speed of the test machine are ignored.
 func TestDoctorFindsNothing(t *testing.T) {
-	s := newInitCluster(t, "a", "db_2.example.com", "w:witness")
-	for _, name := range []string{"a", "db_2.example.com", "w"} {
+	s := newInitCluster(t, "a", "db_2.example.com", "c")
+	for _, name := range []string{"a", "db_2.example.com", "c"} {
 		s.start(name)
 	}
-	for _, name := range []string{"a", "w"} {
+	for _, name := range []string{"a", "c"} {
 		cluster.Until(t, time.Minute, func() error {
 			found, _, err := s.doctor(name)
 			found = slices.DeleteFunc(found, func(f admin.Finding) bool {

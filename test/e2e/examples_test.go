@@ -16,12 +16,12 @@ import (
 )
 
 // TestExamples runs examples/README.md and docs/applications.md on a cluster made by init, with
-// the socket of its standby. The examples are built in a module outside the repository. It then
+// the socket of a standby. The examples are built in a module outside the repository. It then
 // kills the active under the job queue.
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "npm")
-	s := newInitCluster(t, "a", "b", "w:witness")
+	s := newInitCluster(t, "a", "b", "c")
 	for name := range s.hosts {
 		s.start(name)
 	}

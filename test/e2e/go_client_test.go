@@ -25,10 +25,8 @@ const goClientLag = 1500 * time.Millisecond
 //
 // Faults: P1, W1, K6
 func TestGoClientFollowsSilentMachines(t *testing.T) {
-	c := cluster.Initialized(t, harness.Spec{
-		Nodes: append(harness.Hot("a", "b"), harness.Witness("w")), Network: harness.Namespaces,
-	})
-	short := []machineFault{{"power-off", "active"}, {"power-off", "standby"}, {"power-off", "witness"}}
+	c := cluster.Initialized(t, harness.Spec{Network: harness.Namespaces})
+	short := []machineFault{{"power-off", "active"}, {"power-off", "standby"}}
 	full := append([]machineFault{{"kill", "active"}, {"cut", "active"}}, short...)
 	for _, fault := range testenv.Size(short, full) {
 		t.Run(fault.kind+" of the "+fault.role, func(t *testing.T) { followFault(t, c, fault) })
@@ -60,11 +58,10 @@ func (f machineFault) inject(t *testing.T, c *cluster.Cluster, n *cluster.Node) 
 
 func followFault(t *testing.T, c *cluster.Cluster, fault machineFault) {
 	active, _ := c.WaitActive(0, time.Minute)
-	standby := c.Node(map[string]string{"a": "b", "b": "a"}[active.Name])
-	victim := map[string]*cluster.Node{"active": active, "standby": standby, "witness": c.Node("w")}[fault.role]
-	survivor := active
-	if victim == active {
-		survivor = standby
+	standbys := c.Others(active.Name)
+	victim, survivor := active, standbys[0]
+	if fault.role == "standby" {
+		victim, survivor = standbys[0], active
 	}
 
 	// The survivor's own socket shows when the cluster resumes.

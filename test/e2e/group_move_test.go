@@ -27,11 +27,14 @@ type twoShards struct {
 	seeds []string
 }
 
-func newTwoShards(t *testing.T) *twoShards {
+// pairsAndWitnesses are the flags of init that give each group two data nodes and a witness.
+const pairsAndWitnesses = "--copies 2 --allow-one-copy"
+
+func newTwoShards(t *testing.T, initFlags ...string) *twoShards {
 	s := &twoShards{initCluster: &initCluster{t: t, dir: filepath.Join(t.TempDir(), "shop"), nodes: map[string]*proc.Process{}}}
 	port := func() string { return strings.Split(cluster.FreeAddr(t), ":")[1] }
 	first, second := port(), port()
-	s.ctl("a", 0, "init shop a=127.0.0.2 b=127.0.0.3 c=127.0.0.4 --shards 2 --copies 2",
+	s.ctl("a", 0, "init shop a=127.0.0.2 b=127.0.0.3 c=127.0.0.4 --shards 2 "+strings.Join(initFlags, " "),
 		"--dir", s.dir, "--port", port(), "--sentinel-port", port(), "--archive", "file://"+t.TempDir())
 	s.ctl("a", 0, "init shop --add d=127.0.0.5", "--dir", s.dir)
 	s.seeds = []string{"127.0.0.3:" + first, "127.0.0.3:" + second}
@@ -184,7 +187,7 @@ func TestGroupMove(t *testing.T) {
 
 	s.kill("b", "c", "d")
 	s.startAll()
-	s.await("a", 0, "slots status", "b, c:witness, d\n")
+	s.await("a", 0, "slots status", "b, c, d\n")
 	s.await("d", 0, "group move g1 --from a --to d", "has already moved")
 	// The killed active may have logged a write that it had not sent yet.
 	again, _ := s.try("d", 0, "group move g1 --from a --to d")

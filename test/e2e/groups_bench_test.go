@@ -46,18 +46,18 @@ func idleCost(b *testing.B, pids ...int) (percent []float64) {
 	return percent
 }
 
-// BenchmarkGroups compares 20 groups with one group, on two nodes and a witness. It measures the
+// BenchmarkGroups compares 20 groups with one group, on three data nodes. It measures the
 // idle cost and SET throughput at pipeline depths 1 and 16. The same clients and 100,000 keys are
 // spread over the groups.
 func BenchmarkGroups(b *testing.B) {
 	for _, groups := range []int{1, 20} {
 		b.Run(fmt.Sprint(groups), func(b *testing.B) {
-			spec := pairAndWitness()
+			spec := threeDataNodes()
 			spec.ExtraConfig = withGroups(groups)
 			c := cluster.Processes(b, spec)
 			a := c.Node("a")
 			waitHealthy(b, a)
-			expectReplctl(b, a, "", "switchover", "--all", "--off", "b")
+			expectReplctl(b, a, "", "switchover", "--all", "a")
 			var pids []int
 			for _, n := range c.Nodes() {
 				status, err := n.Status()

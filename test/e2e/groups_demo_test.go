@@ -12,7 +12,7 @@ import (
 )
 
 // TestActiveActive implements make demo-groups. Group orders is active on a, and carts on b. When a
-// is killed, b serves both, and a takes its group back when it returns (R1, R15).
+// is killed, another node takes its group over, and a takes its group back when it returns (R1, R15).
 // Faults: M2 (SIGKILL of a process that is active in one group and standby in another)
 func TestActiveActive(t *testing.T) {
 	say := func(format string, args ...any) {
@@ -20,8 +20,8 @@ func TestActiveActive(t *testing.T) {
 			fmt.Printf(format+"\n", args...)
 		}
 	}
-	spec := pairAndWitness()
-	spec.Group, spec.Shrink = "orders", 300*time.Millisecond
+	spec := threeDataNodes()
+	spec.Group = "orders"
 	if testing.Verbose() {
 		spec.Suspect = defaultSuspectTimeout // the demo reports figures for the defaults
 	}
@@ -32,8 +32,8 @@ func TestActiveActive(t *testing.T) {
 	orders := cluster.Processes(t, spec)
 	carts, a, b := orders.Group("carts"), orders.Node("a"), orders.Node("b")
 	atHome := func() {
-		orders.WaitActive(0, time.Minute, "b")
-		carts.WaitActive(0, time.Minute, "a")
+		orders.WaitActive(0, time.Minute, "b", "c")
+		carts.WaitActive(0, time.Minute, "a", "c")
 		waitHealthy(t, b)
 		expectReplctl(t, b, "", "status")
 	}

@@ -20,7 +20,7 @@ func TestProcessExitsToReopenGroupAfterDiskHang(t *testing.T) {
 		testenv.Missing(t, "strace", "%s", why)
 	}
 	t.Parallel()
-	spec := pairAndWitness()
+	spec := threeDataNodes()
 	spec.ExtraConfig = withGroups(2)
 	c := cluster.Processes(t, spec)
 	a, b := c.Node("a"), c.Node("b")

@@ -22,7 +22,7 @@ import (
 
 // TestGroups checks that each group has its own data, Sentinel name and metrics, and fails over
 // independently. Nodes a and b each host one group, s is the standby for both, and all three host
-// the default group.
+// the default group. Groups of two data nodes need the policy shrink to fail over.
 // Faults: M3 (directory moved during writes)
 func TestGroups(t *testing.T) {
 	spec, ports := pairAndWitness(), map[string]string{}
@@ -152,7 +152,7 @@ func withGroups(groups int) func(*cluster.Node) string {
 // survives.
 func TestGroupIsAdded(t *testing.T) {
 	t.Parallel()
-	c := cluster.Processes(t, pairAndWitness())
+	c := cluster.Processes(t, threeDataNodes())
 	active, _ := activeAndStandby(c)
 	c.Spec.ExtraConfig = withGroups(2)
 	for i, n := range c.Nodes() {
@@ -172,7 +172,7 @@ func TestGroupIsAdded(t *testing.T) {
 // process exits once it is removed from all groups.
 func TestGroupReopensOnSIGHUP(t *testing.T) {
 	t.Parallel()
-	spec := pairAndWitness()
+	spec := threeDataNodes()
 	spec.ExtraConfig = withGroups(2)
 	c := cluster.Processes(t, spec)
 	a, b := c.Node("a"), c.Node("b")
@@ -201,7 +201,7 @@ func TestGroupReopensOnSIGHUP(t *testing.T) {
 // TestGroupsQuiesce checks that idle groups quiesce and still fail over when the active is frozen
 // or killed. The frozen node must not serve stale reads afterwards.
 func TestGroupsQuiesce(t *testing.T) {
-	spec := pairAndWitness()
+	spec := threeDataNodes()
 	spec.ExtraConfig = func(n *cluster.Node) string {
 		return fmt.Sprintf("groups:\n- {name: default, heartbeat: {doze: 2s}}\n- {name: g1, heartbeat: {doze: 2s}, client: {socket: %s}}\n", n.GroupSocket("g1"))
 	}

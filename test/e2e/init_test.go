@@ -20,7 +20,7 @@ import (
 // Separate addresses stand in for machines.
 func TestInitCluster(t *testing.T) {
 	t.Parallel()
-	s := newInitCluster(t, "a", "b", "w:witness")
+	s := newInitCluster(t, "a", "b", "c")
 	var guides []string
 	for name, host := range s.hosts {
 		s.start(name)
@@ -42,10 +42,7 @@ func TestInitCluster(t *testing.T) {
 		}
 		return fmt.Sprint(reply)
 	}
-	active := "a"
-	if strings.HasPrefix(ask("b", "report", s.tls("report"), "ROLE"), "[master") {
-		active = "b"
-	}
+	active, _ := s.awaitFailoverReady()
 	for _, x := range []struct {
 		user    string
 		command []any

@@ -104,15 +104,15 @@ func (m *machine) startUnit() {
 func TestInstallGuide(t *testing.T) {
 	deb := builtPackage(t, "repld_*.deb")
 	testenv.Program(t, "dpkg")
-	network, backup := cluster.Machines(t, "a", "b", "w"), t.TempDir()
+	network, backup := cluster.Machines(t, "a", "b", "c"), t.TempDir()
 	fresh := func(name string) *machine { return newMachine(t, network.Host(name), backup) }
-	a, b, w := fresh("a"), fresh("b"), fresh("w")
-	all := []*machine{a, b, w}
+	a, b, c := fresh("a"), fresh("b"), fresh("c")
+	all := []*machine{a, b, c}
 	page := &section{t: t, name: "install-and-configure.md"}
 	for _, step := range sections(t, page.name) {
 		page.lines = append(page.lines, step.lines...)
 	}
-	next := func() string { return page.next("192.0.2.11", a.IP, "192.0.2.12", b.IP, "192.0.2.13", w.IP) }
+	next := func() string { return page.next("192.0.2.11", a.IP, "192.0.2.12", b.IP, "192.0.2.13", c.IP) }
 	// The machines have neither apt, ssh nor systemd, so the test does their work.
 	inPlaceOf := func(want string) {
 		if got := next(); got != want {
@@ -124,7 +124,10 @@ func TestInstallGuide(t *testing.T) {
 	for _, m := range all {
 		run(t, "dpkg", "--root="+m.root, "--force-depends", "--install", deb)
 	}
-	a.must(next()) // chown
+	share := next()
+	for _, m := range all {
+		m.must(share)
+	}
 	a.must(next()) // init
 	for _, m := range all {
 		inPlaceOf(fmt.Sprintf("scp shop/%s/* root@%s:/etc/repld/", m.Name, m.IP))
@@ -138,8 +141,11 @@ func TestInstallGuide(t *testing.T) {
 	}
 	a.must(next() + " --timeout 2m")
 	// Findings about the test machine's disk are ignored.
-	if a.until(next(), `if ([ab]) failed now, [ab] would take over`)[1] == "b" {
+	switch a.until(next(), `if ([abc]) failed now, [abc].* would take over`)[1] {
+	case "b":
 		a, b = b, a
+	case "c":
+		a = c
 	}
 
 	a.until(next(), "^OK$")
@@ -153,6 +159,6 @@ func TestInstallGuide(t *testing.T) {
 	b.must("replctl backup create")
 	b.until("replctl restore /tmp/look --as look --latest", `\b1 key,`)
 	a.startUnit() // Restart=on-failure
-	a.until("replctl doctor", "failed now, "+a.Name+" would take over")
-	a.until("replctl status", "backup: the newest .* taken by "+b.Name)
+	a.until("replctl doctor", "failed now, .*"+a.Name+".* would take over")
+	a.until("replctl status", "backup: the newest .* taken by [^"+a.Name+"]")
 }

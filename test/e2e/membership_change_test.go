@@ -39,12 +39,21 @@ func expectReplctl(t testing.TB, n *cluster.Node, want string, args ...string) {
 	})
 }
 
-// pairAndWitness returns the recommended topology: two data nodes and a witness.
-func pairAndWitness() cluster.Spec {
-	return cluster.Spec{Nodes: append(cluster.Hot("a", "b"), cluster.Witness("w")), K: 1, Automatic: true, Forward: true, Token: "{store: raft}", Shrink: 2 * time.Second, Failover: "  backoff: 0s"}
+// threeDataNodes returns the recommended topology.
+func threeDataNodes() cluster.Spec {
+	return cluster.Spec{
+		Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Forward: true, Token: "{store: raft}", Failover: "  backoff: 0s",
+	}
 }
 
-// activeAndStandby waits until one of a and b is the active and the other its standby.
+// pairAndWitness returns two data nodes and a witness, with the policy shrink.
+func pairAndWitness() cluster.Spec {
+	spec := threeDataNodes()
+	spec.Nodes, spec.Shrink = append(cluster.Hot("a", "b"), cluster.Witness("w")), 2*time.Second
+	return spec
+}
+
+// activeAndStandby waits until there is an active, and the first other node has caught up with it.
 func activeAndStandby(c *cluster.Cluster) (active, standby *cluster.Node) {
 	active, _ = c.WaitActive(0, time.Minute)
 	standby = c.Others(active.Name)[0]
@@ -101,18 +110,20 @@ func BenchmarkMembers(b *testing.B) {
 }
 
 func joinUnderWrites(t testing.TB, writes int, report func(change string, p99 time.Duration)) {
-	c := cluster.Processes(t, pairAndWitness())
+	c := cluster.Processes(t, threeDataNodes())
 	_, home := activeAndStandby(c)
 	writers := cluster.StartWriters(t, c, 16, home)
 	defer writers.Stop()
 	writers.WaitAcked(writes, time.Minute)
 	report("before", writers.Percentile(99))
-	third, fourth := startJoiningNode(t, c, "c"), startJoiningNode(t, c, "d")
-	expectReplctl(t, home, "would be added", "node", "add", "c", "--addr", third.Addr, "--plan")
-	expectReplctl(t, home, "!is the address of", "node", "add", "c", "--addr", home.Addr)
-	expectReplctl(t, home, "!use --addr", "node", "add", "c")
-	expectReplctl(t, home, "!not a HOST:PORT", "node", "add", "c", "--addr", ":7600")
-	for _, change := range [][]string{{"node", "add", "c", "--addr", third.Addr}, {"node", "replace", "c", "d", "--addr", fourth.Addr}, {"node", "remove", "d"}} {
+	fourth, fifth := startJoiningNode(t, c, "d"), startJoiningNode(t, c, "e")
+	expectReplctl(t, home, "would be added", "node", "add", "d", "--addr", fourth.Addr, "--plan")
+	expectReplctl(t, home, "!is the address of", "node", "add", "d", "--addr", home.Addr)
+	expectReplctl(t, home, "!use --addr", "node", "add", "d")
+	expectReplctl(t, home, "!not a HOST:PORT", "node", "add", "d", "--addr", ":7600")
+	for _, change := range [][]string{
+		{"node", "add", "d", "--addr", fourth.Addr}, {"node", "replace", "d", "e", "--addr", fifth.Addr}, {"node", "remove", "e"},
+	} {
 		writers.Percentile(99)
 		expectReplctl(t, home, "nodes afterwards", change...)
 		report(change[1], writers.Percentile(99))
@@ -124,8 +135,8 @@ func joinUnderWrites(t testing.TB, writes int, report func(change string, p99 ti
 		t.Errorf("clients saw %d refusals and %d writes of unknown outcome", refused, unknown)
 	}
 	writers.Check(home)
-	waitExited(t, third)
 	waitExited(t, fourth)
+	waitExited(t, fifth)
 }
 
 // TestReplaceAllNodes replaces every machine, including a dead one, and changes one node's address.
@@ -182,7 +193,7 @@ func TestReplaceAllNodes(t *testing.T) {
 // Faults: M4 (a copy of the directory restored)
 func TestOldCopyLearnsMembership(t *testing.T) {
 	t.Parallel()
-	c := cluster.Processes(t, pairAndWitness())
+	c := cluster.Processes(t, threeDataNodes())
 	active, old := activeAndStandby(c)
 	old.Stop()
 	if out, err := exec.Command("cp", "-a", old.Dir, old.Dir+".copy").CombinedOutput(); err != nil {

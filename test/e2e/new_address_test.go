@@ -29,9 +29,8 @@ func (s *initCluster) replctl(node string, args ...string) string {
 
 func TestPrintedStepsMoveNodeAndItsClients(t *testing.T) {
 	t.Parallel()
-	s := newInitCluster(t, "a", "b", "w:witness")
+	s := newInitCluster(t, "a", "b", "c")
 	for name := range s.hosts {
-		s.edit(name, "", "", "sync: {shrink_after: 2s}\n")
 		s.start(name)
 	}
 	stays, moves := s.awaitFailoverReady()

@@ -10,9 +10,9 @@ import (
 	"repld/test/support/cluster"
 )
 
-// TestPairWithDefaults runs two data nodes and a witness with automatic failover and default
-// settings. When either data node is killed, the other keeps accepting writes. The killed node then
-// catches up and rejoins the sync set (R1, R6, R15).
+// TestPairWithDefaults runs two data nodes and a witness with automatic failover, sync.policy
+// shrink and otherwise default settings. When either data node is killed, the other keeps accepting
+// writes. The killed node then catches up and rejoins the sync set (R1, R6, R15).
 //
 // Faults: P1 (kill -9 of the active, and of the only standby, of a pair with a witness)
 func TestPairWithDefaults(t *testing.T) {

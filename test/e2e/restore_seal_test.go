@@ -18,7 +18,7 @@ import (
 	"repld/test/support/testenv"
 )
 
-// startWithUnarchivedWrite returns a cluster whose key b is on a and b, but not in the archive.
+// startWithUnarchivedWrite returns a cluster whose key b is committed, but not in the archive.
 func startWithUnarchivedWrite(t *testing.T) *twoShards {
 	s := newTwoShards(t)
 	s.startAll()

@@ -34,7 +34,7 @@ func TestRestoreShard(t *testing.T) {
 	if err != nil || json.Unmarshal([]byte(out), &status) != nil {
 		t.Fatal(out, err)
 	}
-	good := max(status.Nodes[0].Committed, status.Nodes[1].Committed)
+	good := max(status.Nodes[0].Committed, status.Nodes[1].Committed, status.Nodes[2].Committed)
 	set("mistake")
 	s.await("b", 0, "switchover a --group g1", "")
 	s.ctl("b", 0, "group move g1 --from a --to d --drain 0s") // also completes the archive
@@ -45,13 +45,13 @@ func TestRestoreShard(t *testing.T) {
 		t.Helper()
 		s.ctl("d", code, "restore --in-place --group g1 "+flags, "--config", s.file("d", "repld.yml"))
 	}
-	target := fmt.Sprint("--members a,d,c:witness --to-lsn ", good)
+	target := fmt.Sprint("--members a,d,c --to-lsn ", good)
 	restore(5, target)
 	restore(0, target+" --force")
 	s.checkKeys("b")
 
 	s.start("b")
-	s.await("b", 0, "slots status", "a, c:witness, d\n")
+	s.await("b", 0, "slots status", "a, c, d\n")
 	s.await("b", 0, "status g1", "")
 	if kept, err := os.ReadDir(s.file("d", "data/replaced/g1")); len(kept) != 1 {
 		t.Errorf("the former copy on d: %v, %v", kept, err)
@@ -80,7 +80,7 @@ func TestRestoreShard(t *testing.T) {
 // former copy sets that aside, and becomes the standby.
 func TestRestoredShardWaitsForStandby(t *testing.T) {
 	t.Parallel()
-	s := newTwoShards(t)
+	s := newTwoShards(t, pairsAndWitnesses)
 	s.startAll()
 	s.await("b", 0, "slots status", "")
 	if err := s.client().Set(t.Context(), "b", "b", 0).Err(); err != nil {
@@ -102,7 +102,7 @@ func TestRestoredShardWaitsForStandby(t *testing.T) {
 func TestSlotsInitNamesRestoreOfMovedShard(t *testing.T) {
 	t.Parallel()
 	testenv.Long(t)
-	s := newTwoShards(t)
+	s := newTwoShards(t, pairsAndWitnesses)
 	s.startAll()
 	s.await("b", 0, "slots status", "")
 	cluster.Must(t, s.client().Set(t.Context(), "b", "b", 0).Err())

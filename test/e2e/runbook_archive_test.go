@@ -12,8 +12,8 @@ const quickArchive = "archive: {interval: 1s}"
 var archiveRunbooks = []runbook{
 	{"back-up", append(in("archive.md", "Configure the archive", "Retention"), in(restorePage, "Back up")...), func(s *site) {
 		configure, page := s.section("Configure the archive"), s.section("Back up")
-		s.initialize("ab", configure.yaml, quickArchive)
-		a, b := s.startInitialized("ab")
+		s.initialize("abc", configure.yaml, quickArchive)
+		a, b := s.startInitialized("abc")
 		a.awaitArchive()
 		id := a.find(a.do(configure.next()), `\b[0-9a-f]{12}\b`)
 		a.doRest(page)
@@ -26,7 +26,7 @@ var archiveRunbooks = []runbook{
 		b.finish()
 	}},
 	{"restore-as", append(in(restorePage, "Under another name"), in(casesPage, "Make a staging copy")...), func(s *site) {
-		a, b := s.start("ab", quickArchive)
+		a, b := s.start("abc", quickArchive)
 		page := s.section("Under another name")
 		lsn := a.find(a.do("replctl backup create"), `LSN (\d+)`)
 		before := time.Now().UTC().Format(time.RFC3339Nano)
@@ -41,21 +41,23 @@ var archiveRunbooks = []runbook{
 		b.find(b.do("replctl restore /tmp/look --as shop-look --to-lsn "+lsn), `\b1 key,`)
 		a.awaitArchive()
 
-		makeStagingCopy(a, b)
+		makeStagingCopy(a)
 	}},
 	{"encrypt-archive", in("archive.md", "Encrypt the archive"), func(s *site) {
-		a, b := s.start("ab", quickArchive)
+		a, b := s.start("abc", quickArchive)
 		page := s.section("Encrypt the archive")
 		a.awaitArchive()
 		const key = "/etc/repld/archive.key"
 		a.do(page.says("replctl backup keygen " + key))
 		a.must("cp " + key + " /backup/repld/in-transit")
-		b.must("cp /backup/repld/in-transit " + key)
-		b.do(page.says("chown repld: " + key))
 		a.configure(page.yaml)
-		b.configure(page.yaml)
-		b.do(page.says("systemctl restart repld", "restart", "stop"))
-		b.startService()
+		for _, h := range s.each("bc") {
+			h.must("cp /backup/repld/in-transit " + key)
+			h.do(page.says("chown repld: " + key))
+			h.configure(page.yaml)
+			h.do(page.says("systemctl restart repld", "restart", "stop"))
+			h.startService()
+		}
 		a.until(page.says("replctl switchover b"), "b is active")
 		a.do("systemctl stop repld")
 		a.startService()
@@ -126,14 +128,14 @@ var archiveRunbooks = []runbook{
 	}},
 }
 
-// makeStagingCopy copies the cluster of a and b, whose user billing must not work in the copy.
-func makeStagingCopy(a, b *host) {
+// makeStagingCopy copies the cluster of a, whose user billing must not work in the copy.
+func makeStagingCopy(a *host) {
 	s := a.site
 	page := s.section("Make a staging copy")
-	kill(a, b)
+	kill(s.each("abc")...)
 	a.do(page.next())
 	s.cluster = "staging"
-	for machine, node := range map[string]string{"p": "a", "q": "b", "r": "w"} {
+	for machine, node := range map[string]string{"p": "a", "q": "b", "r": "c"} {
 		s.host(machine).install(node)
 	}
 	p := s.host("p")

@@ -27,9 +27,9 @@ func rehearse(flags string) func(*site) {
 			testenv.Long(s.t)
 		}
 		a := s.host("a")
-		a.do("replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness --encrypt-archive" +
+		a.do("replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --encrypt-archive" +
 			archiveFlag + flags)
-		s.startFolders("abw")
+		s.startFolders("abc")
 		if flags == "" {
 			a.untilOK("replctl switchover a")
 		}
@@ -42,12 +42,12 @@ func rehearse(flags string) func(*site) {
 		a.find(printed, "^"+page.next()+" --key-file")
 
 		// The spare machines get a copy of the archive, so that every change in it is theirs.
-		for _, h := range s.each("ab") {
+		for _, h := range s.each("abc") {
 			cluster.Must(s.t, h.node.Signal(syscall.SIGSTOP))
 		}
 		copied := filepath.Join(s.t.TempDir(), "archive")
 		run(s.t, "cp", "--archive", s.backup, copied)
-		for _, h := range s.each("ab") {
+		for _, h := range s.each("abc") {
 			cluster.Must(s.t, h.node.Signal(syscall.SIGCONT))
 		}
 		s.cluster, s.backup = "drill", copied
@@ -67,10 +67,10 @@ func rehearse(flags string) func(*site) {
 	}
 }
 
-// startFolders starts the nodes a, b and w on three machines, and returns the first.
+// startFolders starts the nodes a, b and c on three machines, and returns the first.
 func (s *site) startFolders(machines string) *host {
 	hosts := s.each(machines)
-	for i, node := range []string{"a", "b", "w"} {
+	for i, node := range []string{"a", "b", "c"} {
 		hosts[i].install(node)
 	}
 	s.launch(machines)
@@ -95,14 +95,15 @@ func (s *site) archiveDates() string {
 // survivor.
 func loseTwice(s *site) {
 	testenv.Long(s.t)
-	a, b := s.start("abw", "archive: {interval: 1h}")
+	a, _ := s.start("abc", "archive: {interval: 1h}")
 	a.do("replctl backup create")
 	first := time.Now().UTC().Format(time.RFC3339Nano)
 	a.redis("SET unarchived 1", "OK")
 	survived := time.Now().UTC().Format(time.RFC3339Nano)
-	kill(s.each("abw")...)
-	s.replaceDisks("aw")
-	for _, h := range []*host{a, b} {
+	a.awaitRedundancy() // c may have acknowledged the write, but b is the survivor
+	kill(s.each("abc")...)
+	s.replaceDisks("ac")
+	for _, h := range s.each("abc") {
 		h.configure(quickArchive)
 	}
 	s.startStopped()

@@ -4,18 +4,18 @@ package e2e
 
 var memberRunbooks = []runbook{
 	{"add-and-remove", in("members.md", "Add a data node", "Remove a node", "Add a removed node again"), func(s *site) {
-		a, _ := s.start("abw")
-		c, add := s.host("c"), s.section("Add a data node")
+		a, _ := s.start("abc")
+		d, add := s.host("d"), s.section("Add a data node")
 		a.do(add.next())
-		c.install("c")
-		c.launch()
+		d.install("d")
+		d.launch()
 		a.doRest(add)
 		a.awaitRedundancy()
 		a.doRest(s.section("Remove a node"))
-		<-c.node.Done() // it stops by itself
-		c.must("mv /var/lib/repld /var/lib/repld.removed")
-		c.launch()
-		a.do(s.section("Add a removed node again").says("replctl node add c"))
+		<-d.node.Done() // it stops by itself
+		d.must("mv /var/lib/repld /var/lib/repld.removed")
+		d.launch()
+		a.do(s.section("Add a removed node again").says("replctl node add d"))
 		a.finish()
 	}},
 	{"shrink", in("members.md", "Shrink to one node"), func(s *site) {
@@ -37,8 +37,8 @@ var memberRunbooks = []runbook{
 		a.do("replctl wait --nodes")
 		s.hosts[a.awaitRedundancy().Active].mustServe()
 	}},
-	{"add-witness", in("members.md", "Add a witness"), func(s *site) {
-		a, _ := s.start("abc")
+	{"add-witness", in("witness.md", "Add a witness"), func(s *site) {
+		a, _ := s.start("abc", "sync: {policy: shrink}")
 		w, page := s.host("w"), s.section("Add a witness")
 		a.do("replctl node remove c --without-failover")
 		a.do(page.next())
@@ -48,7 +48,7 @@ var memberRunbooks = []runbook{
 		a.finish()
 	}},
 	{"rename", in("members.md", "Replace or rename a node"), func(s *site) {
-		a, b := s.start("abw")
+		a, b := s.start("abc")
 		page := s.section("Replace or rename a node")
 		a.do(page.says("replctl switchover"))
 		a.do("systemctl stop repld")
@@ -57,15 +57,14 @@ var memberRunbooks = []runbook{
 		a.install("d")
 		a.launch()
 		s.hosts["d"] = a
-		b.until(page.says("replctl status"), "fewer synchronous standbys")
-		said := b.do(page.next("192.0.2.15", hostAddresses["a"]))
-		update := page.next("192.0.2.15", hostAddresses["a"], "192.0.2.13", hostAddresses["w"])
+		said := b.do(page.next("192.0.2.14", hostAddresses["a"]))
+		update := page.next("192.0.2.14", hostAddresses["a"])
 		b.find(said, update+"$")
 		a.do(update)
 		b.finish()
 	}},
 	{"replace-then-lose-site", nil, func(s *site) {
-		a, b := s.start("abw")
+		a, b := s.start("abc")
 		d := s.host("d")
 		a.do("replctl init shop --add d=" + hostAddresses["d"])
 		d.install("d")
@@ -74,9 +73,9 @@ var memberRunbooks = []runbook{
 		<-b.node.Done()
 		a.do("replctl backup create")
 		loseSite := func() {
-			kill(s.each("adw")...)
-			s.replaceDisks("adw")
-			s.launch("adw")
+			kill(s.each("acd")...)
+			s.replaceDisks("acd")
+			s.launch("acd")
 		}
 		const restore = "replctl restore --in-place --latest"
 		loseSite()

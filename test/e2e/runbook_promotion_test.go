@@ -16,13 +16,16 @@ const (
 	setupsReference = "../reference/other-setups.md"
 )
 
+var lostMachinesSections = in("emergency.md", "One node is down", "One node of three is left", "After a recovery",
+	"The cluster is slow or unstable", "Data is missing or wrong")
+
 var promotionRunbooks = []runbook{
 	{"survivor-raft", in("emergency.md", "One node of three is left"), func(s *site) {
 		s.start("abc")
 		promoteSurvivor(s)
 	}},
-	{"lost-machines", in("emergency.md", "One node is down", "One node of three is left", "After a recovery",
-		"The cluster is slow or unstable", "Data is missing or wrong"), rebuildLostMachines},
+	{"lost-machines", lostMachinesSections, func(s *site) { rebuildLostMachines(s, "c") }},
+	{"lost-machines-of-pair", lostMachinesSections, func(s *site) { rebuildLostMachines(s, "w") }},
 	{"survivor-folder", in("emergency.md", "One node of three is left"), func(s *site) {
 		s.initialize("abc", "token: {store: file, shared: true, path: /mnt/shared/repld}")
 		shared := s.t.TempDir()
@@ -138,10 +141,10 @@ func (h *host) awaitLoss(others ...*host) {
 	}
 }
 
-// rebuildLostMachines loses the witness, then the active, and then both at once.
-func rebuildLostMachines(s *site) {
+// rebuildLostMachines loses the third node, then the active, and then both at once.
+func rebuildLostMachines(s *site, third string) {
 	testenv.Long(s.t)
-	_, b := s.start("abw")
+	_, b := s.start("ab" + third)
 	wait := s.section("One node is down").next() + " --timeout 2m"
 	rebuild := func(names string) {
 		s.replaceDisks(names)
@@ -149,7 +152,7 @@ func rebuildLostMachines(s *site) {
 		b.do(wait)
 		b.awaitRedundancy()
 	}
-	for _, h := range s.each("wa") {
+	for _, h := range s.each(third + "a") {
 		kill(h)
 		b.until(clientCLI+"SET lost "+h.Name, "^OK$")
 		rebuild(h.Name)
@@ -157,12 +160,12 @@ func rebuildLostMachines(s *site) {
 
 	b.do("replctl switchover a")
 	b.awaitRedundancy()
-	kill(s.each("aw")...)
+	kill(s.each("a" + third)...)
 	b.until("replctl status", "to resume writes")
 	survivor := s.section("One node of three is left")
 	b.find(b.do(survivor.next()), "data loss: unknown beyond")
 	b.confirm(survivor.next(), "shop")
-	rebuild("aw")
+	rebuild("a" + third)
 
 	slow, after := s.section("The cluster is slow or unstable"), s.section("After a recovery")
 	b.do(slow.says("replctl usage"))

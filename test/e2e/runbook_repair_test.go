@@ -83,9 +83,9 @@ var repairRunbooks = []runbook{
 		a.finish()
 	}},
 	{"full-disk", in("repair.md", "Full disk"), func(s *site) {
-		s.initialize("ab", "disk: {reserve: 16MiB}")
+		s.initialize("abc", manualFailover, "disk: {reserve: 16MiB}") // or a would switch over
 		s.host("a").mount("tmpfs", "var/lib/repld", "tmpfs", 0, "size=96m")
-		a, b := s.startInitialized("ab")
+		a, b := s.startInitialized("abc")
 		a.redis("SET unwanted 1", "OK")
 		filler := a.hostPath("var/lib/repld/filler")
 		for i := 0; ; i++ {

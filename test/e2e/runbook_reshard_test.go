@@ -29,7 +29,7 @@ func afterCopy(titles ...string) []string {
 // that starts the copy.
 func copyToNewCluster(s *site) (old, target *host, start string) {
 	testenv.Long(s.t)
-	old = s.startShards(strings.Replace(shardsWithWitness, "--shards 3", "--shards 1", 1), "abw")
+	old = s.startShards(strings.Replace(threeShards, "--shards 3", "--shards 1", 1), "abc")
 	old.doRest(s.section("1. Create the new cluster"))
 	s.cluster = "shop2"
 	for machine, node := range map[string]string{"p": "d", "q": "e", "r": "f"} {
@@ -71,7 +71,7 @@ func completeReshard(s *site) {
 	target.untilOK(back.says("replctl reshard status"))
 	target.untilOK(retire.next())
 	target.do(back.says("replctl reshard retire"))
-	kill(s.each("abw")...)
+	kill(s.each("abc")...)
 	target.readKeys()
 }
 
@@ -91,10 +91,10 @@ func undoReshard(s *site) {
 func loseEachSideOfReshard(s *site) {
 	old, target, _ := copyToNewCluster(s)
 	page := s.section("A whole cluster is lost")
-	kill(s.each("abw")...)
+	kill(s.each("abc")...)
 	target.confirm(page.says("replctl reshard abort --force"), "shop2")
 	kill(s.each("pqr")...)
-	s.launch("abw")
+	s.launch("abc")
 	old.untilOK(page.says("replctl reshard release"))
 	old.readKeys()
 }
@@ -102,12 +102,12 @@ func loseEachSideOfReshard(s *site) {
 func restoreOldCluster(s *site) {
 	old, _, _ := copyToNewCluster(s)
 	old.do("replctl backup create")
-	kill(s.each("abwpqr")...)
-	s.replaceDisks("abw")
-	for _, h := range s.each("abw") {
+	kill(s.each("abcpqr")...)
+	s.replaceDisks("abc")
+	for _, h := range s.each("abc") {
 		h.do("replctl restore /var/lib/repld --whole-cluster --latest")
 	}
-	s.launch("abw")
+	s.launch("abc")
 	old.until("replctl reshard status", "in doubt")
 	page := s.section("The old cluster goes back to earlier data")
 	old.confirm(page.says("replctl reshard release --allow-data-loss"), "shop")

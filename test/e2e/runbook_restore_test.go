@@ -29,7 +29,8 @@ var restoreRunbooks = []runbook{
 	{"empty-machines", in(restorePage, "Restore empty machines"), restoreEmptyMachines},
 	{"without-member", in(rulesReference, "Without a member"), restoreWithoutMember},
 	{"whole-cluster", withStoppedNodes(), restoreBesideSurvivor},
-	{"late-survivors", withStoppedNodes(), restoreBeforeSurvivorsArchive},
+	{"late-survivors", withStoppedNodes(), func(s *site) { restoreBeforeSurvivorsArchive(s, "c") }},
+	{"late-survivors-of-pair", withStoppedNodes(), func(s *site) { restoreBeforeSurvivorsArchive(s, "w") }},
 	{"other-machines", withStoppedNodes("On other machines"), restoreOnOtherMachines},
 	{"without-folder", withStoppedNodes("Without the folder"), restoreWithoutFolder},
 	{"return-from-site", append(withStoppedNodes(), "log-shipping.md#Return to the original cluster"), returnFromSite},
@@ -41,7 +42,7 @@ func withStoppedNodes(cases ...string) []string {
 
 // R37: a plan on the standby prints the command that copies the keys back.
 func restoreKeys(s *site) {
-	a, b := s.start("abw")
+	a, b := s.start("abc")
 	page := s.section("Undo a mistake")
 	a.redis("SET visits 5", "OK")
 	a.redis("FLUSHALL", "OK")
@@ -56,7 +57,7 @@ func restoreKeys(s *site) {
 // R31: a plan prints the command that undoes a FLUSHALL, and that prints the one that salvages the
 // later writes. Nothing here would start a node again.
 func undoFlush(s *site) {
-	a, b := s.start("abw", quickArchive)
+	a, b := s.start("abc", quickArchive)
 	page := s.section("Roll the cluster back")
 	a.do("replctl backup create")
 	a.redis("SET visits 5", "OK")
@@ -97,74 +98,76 @@ func undoFlush(s *site) {
 // folder brings back no revoked password.
 func restoreEmptyMachines(s *site) {
 	testenv.Long(s.t)
-	create := "replctl init shop a=192.0.2.11 b=192.0.2.12 c=" + hostAddresses["c"] +
-		" --shards 3 --copies 2" + archiveFlag
-	a, page := s.startShards(create, "abc"), s.section("Restore empty machines")
+	a, page := s.startShards(threeShards+" d="+hostAddresses["d"], "abcd"), s.section("Restore empty machines")
 	a.untilOK("replctl user rotate report --password-file /tmp/password")
 	a.do("replctl backup create")
-	kill(s.each("abc")...)
-	s.replaceDisks("abc")
-	s.launch("abc")
+	kill(s.each("abcd")...)
+	s.replaceDisks("abcd")
+	s.launch("abcd")
 	a.until("replctl status", "archived: replctl restore --in-place --latest")
 	a.until("replctl slots status -o json", "down_since")
-	a.find(a.do(page.next()), `(?s)building group g\d on [bc].*instead of the ACL file: report`)
+	a.find(a.do(page.next()), `(?s)building group g\d on [bcd].*instead of the ACL file: report`)
 	a.expect(page.next(), 0, 3) // it also judges the test's machine
 	a.readKeys()
-	for _, h := range s.each("abc") {
+	for _, h := range s.each("abcd") {
 		h.find(read(s.t, h.hostPath(usersPath)), "# replaced by the archived user: user report")
 	}
 }
 
-// R31: a member that was given up returns with its former copy, and becomes the standby.
+// R31: members that were given up return with their former copies, and become standbys.
 func restoreWithoutMember(s *site) {
 	testenv.Long(s.t)
-	a, b := s.start("abw")
+	a, b := s.start("abc")
 	a.do("replctl backup create")
 	first := time.Now().UTC().Format(time.RFC3339Nano)
 	restore := s.section("Without a member").next("10m", first)
 	a.redis("DEL kept", "1")
 	kill(b)
-	a.find(a.expect(strings.TrimSuffix(restore, "--give-up b --alone"), 5), "--give-up b")
-	a.find(a.expect(strings.TrimSuffix(restore, "--alone"), 5), "--alone")
+	a.find(a.expect(strings.TrimSuffix(restore, "--give-up b"), 5), "--give-up b")
 	a.expect(restore, 3)
-	now := time.Now().UTC().Format(time.RFC3339Nano)
-	a.expect(strings.Replace(restore, first, now, 1), 3) // a second one still expects b
 	a.mustServe()
-	b.launch()
-	a.until("replctl status", "would take over automatically: b")
+
+	kill(s.host("c"))
+	restore = strings.Replace(restore, first, time.Now().UTC().Format(time.RFC3339Nano), 1) + ",c"
+	a.find(a.expect(restore, 5), "--alone")
+	a.expect(restore+" --alone", 3) // a second one still expects b
+	a.mustServe()
+	s.launch("bc")
+	a.until("replctl status", "would take over automatically: b or c")
 	a.finish()
 }
 
 // R31: each refusal has a remedy, a revoked password stays revoked, and a survivor does not serve.
 func restoreBesideSurvivor(s *site) {
-	a, b := s.start("abw", "archive: {interval: 1h}")
-	w, page := s.host("w"), s.section(stoppedSection)
+	a, b := s.start("abc", "archive: {interval: 1h}")
+	c, page := s.host("c"), s.section(stoppedSection)
 	a.do("replctl user adopt app")
 	run(s.t, "sed", "-i", "/^user app /d", a.hostPath(usersPath))
 	cluster.Must(s.t, a.node.Signal(syscall.SIGHUP))
 	a.until(clientCLI+"ACL SETUSER app resetpass '>rotated'", "^OK$")
 	a.do("replctl backup create")
 	a.redis("SET unarchived 1", "OK")
+	a.awaitRedundancy()
 	kill(a, b)
 	s.replaceDisks("a")
 	restore := page.next()
-	a.find(a.expect(restore, 5), "repld runs on w")
-	w.do(page.says("systemctl stop repld"))
+	a.find(a.expect(restore, 5), "repld runs on c")
+	c.do(page.says("systemctl stop repld"))
 	a.find(a.do(restore+" --plan"), "nothing was changed")
 	a.find(a.do(restore), "from the folder: .*exporter, report")
 	a.expect(restore, 5)
 	a.do(restore + " --force")
-	w.do(restore + " --force")
+	c.do(restore + " --force")
 	aside := b.find(b.do(restore+" --force"), `moved to (\S+)`)
-	s.startRestored("abw")
+	s.startRestored("abc")
 	a.redis("GET unarchived", "1")
-	for _, h := range []*host{a, b} {
+	for _, h := range s.each("abc") {
 		h.redis("AUTH app rotated", "OK")
 		former := strings.TrimSpace(read(s.t, a.hostPath("shop/users/app/password")))
 		h.find(h.do(clientCLI+"AUTH app "+former), "WRONGPASS")
 	}
 
-	kill(a, b)
+	kill(a, b, c) // any of them would confirm the restore
 	b.must("mv /var/lib/repld /var/lib/restored && mv " + aside + " /var/lib/repld")
 	for _, url := range []string{"file:///backup/repld", "file:///tmp/unmounted"} {
 		b.configure("archive: {url: '" + url + "'}")
@@ -173,31 +176,33 @@ func restoreBesideSurvivor(s *site) {
 	b.find(b.expect("replctl verify /var/lib/repld", 6), "replaced this data")
 	b.configure("archive: {url: 'file:///backup/repld'}")
 	a.startService()
+	c.startService()
 	b.startService() // a confirms the restore, so it sets its copy aside
 	a.finish()
 }
 
 // R31: a copy does not serve without the writes that were archived after it was built.
-func restoreBeforeSurvivorsArchive(s *site) {
+func restoreBeforeSurvivorsArchive(s *site, third string) {
 	testenv.Long(s.t)
-	a, b := s.start("abw")
+	all, survivors := "ab"+third, "b"+third
+	a, b := s.start(all)
 	a.do("replctl backup create")
-	kill(s.each("abw")...)
+	kill(s.each(all)...)
 	restore := s.section(stoppedSection).next() + " --force"
 	a.do(restore)
-	s.launch("bw")
+	s.launch(survivors)
 	b.until(clientCLI+"SET late 1", "^OK$")
-	for _, h := range s.each("bw") {
+	for _, h := range s.each(survivors) {
 		h.do("systemctl stop repld")
 	}
-	s.replaceDisks("bw")
-	s.launch("abw")
+	s.replaceDisks(survivors)
+	s.launch(all)
 	a.until("replctl status", "writes since the command, according to the archive")
-	kill(s.each("abw")...)
-	for _, h := range s.each("abw") {
+	kill(s.each(all)...)
+	for _, h := range s.each(all) {
 		h.do(restore)
 	}
-	s.startRestored("abw")
+	s.startRestored(all)
 	a.redis("GET late", "1")
 	a.finish()
 }
@@ -205,21 +210,21 @@ func restoreBeforeSurvivorsArchive(s *site) {
 const usersPath = "etc/repld/users.acl"
 
 func restoreOnOtherMachines(s *site) {
-	a := s.startShards(shardsWithWitness, "abw")
+	a := s.startShards(threeShards, "abc")
 	a.do("replctl backup create")
-	kill(s.each("abw")...)
+	kill(s.each("abc")...)
 	cluster.Must(s.t, s.host("b").Command("ip", "link", "set", "eth0", "down").Run())
 	restore := s.section(stoppedSection).next()
 	a.find(a.expect(restore+" --force", 5), "no answer from b.* --give-up b$")
 	a.do(restore + " --force --give-up b --plan")
 	a.doRest(s.section("On other machines"))
 	s.cluster = "shop-new"
-	for machine, node := range map[string]string{"p": "a", "q": "b", "r": "w"} {
+	for machine, node := range map[string]string{"p": "a", "q": "b", "r": "c"} {
 		s.host(machine).install(node)
 	}
 	p := s.host("p")
 	flag := p.find(p.expect(restore, 5), "--give-up 192.0.2.12$")
-	p.find(p.do(restore+" "+flag), "former machines 192.0.2.11, 192.0.2.12 may have writes")
+	p.find(p.do(restore+" "+flag), "former machines 192.0.2.11, 192.0.2.12, 192.0.2.13 may have writes")
 	for _, h := range s.each("qr") {
 		h.do(restore + " " + flag)
 	}
@@ -230,24 +235,24 @@ func restoreOnOtherMachines(s *site) {
 
 func restoreWithoutFolder(s *site) {
 	testenv.Long(s.t)
-	a := s.startShards(shardsWithWitness, "abw")
+	a := s.startShards(threeShards, "abc")
 	a.do("replctl backup create")
-	kill(s.each("abw")...)
+	kill(s.each("abc")...)
 	a.must("mv shop lost")
 	s.section("Without the folder").says("replctl init")
-	a.do(shardsWithWitness)
-	s.replaceDisks("abw")
+	a.do(threeShards)
+	s.replaceDisks("abc")
 	restore := s.section(stoppedSection).next()
 	setting := a.find(a.expect(restore, 1), `slot_space: "\w+"`)
-	for _, h := range s.each("abw") {
+	for _, h := range s.each("abc") {
 		h.configure(setting)
 		h.do(restore)
 	}
-	s.startRestored("abw")
+	s.startRestored("abc")
 	a.readKeys()
 
 	// The groups come from the archive, whichever the configuration has.
-	a.do("replctl init two a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness --shards 2" + archiveFlag)
+	a.do("replctl init two a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --shards 2" + archiveFlag)
 	a.find(a.do("replctl restore /tmp/look --config two/a/repld.yml --of shop --as look --latest"),
 		"restored /tmp/look/group-g3")
 	start := "repld --cluster look --node a --data /tmp/look"
@@ -258,9 +263,9 @@ func restoreWithoutFolder(s *site) {
 
 func returnFromSite(s *site) {
 	testenv.Long(s.t)
-	a, z := s.startShards(shardsWithWitness, "abw"), s.host("z")
+	a, z := s.startShards(threeShards, "abc"), s.host("z")
 	a.do("replctl backup create")
-	kill(s.each("abw")...)
+	kill(s.each("abc")...)
 	z.configure(`{cluster: shop-dr, node: z, data: /var/lib/repld, disk: {reserve: 1MiB},
 		ship: {url: "file:///backup/repld", of: shop}, groups: [{name: g1}, {name: g2}, {name: g3}]}`)
 	z.launch()
@@ -284,13 +289,13 @@ func returnFromSite(s *site) {
 	}
 	z.until(g1+"INCR {b}site", "^2$")
 	z.do(page.says("systemctl stop repld"))
-	s.replaceDisks("abw")
+	s.replaceDisks("abc")
 	s.section(stoppedSection).next()
 	restore := page.next()
-	for _, h := range s.each("abw") {
+	for _, h := range s.each("abc") {
 		h.do(restore)
 	}
-	s.startRestored("abw")
+	s.startRestored("abc")
 	a.asApplication("GET {b}site", "2")
 	a.readKeys()
 }

@@ -20,12 +20,12 @@ var routineRunbooks = []runbook{
 		in(maintenancePage, "Restart a node", "If drain keeps waiting", "Move to a larger disk"),
 		in("members.md", "Change an address"),
 	), func(s *site) {
-		a, b := s.start("abw")
+		a, b := s.start("abc")
 		a.redis("DEL kept", "1")
 		b.do("replctl restore --keys kept --before 'DEL kept'")
 		findLatency(a)
-		replaceLeakedPassword(a, b)
-		changeOperatorPassword(a, b)
+		replaceLeakedPassword(a)
+		changeOperatorPassword(a)
 		restartNode(b)
 		changeAddress(a, b)
 		moveToLargerDisk(a)
@@ -45,24 +45,26 @@ func findLatency(active *host) {
 	active.do(s.section("Hot keys").next() + " --duration 100ms")
 }
 
-func replaceLeakedPassword(a, b *host) {
+func replaceLeakedPassword(a *host) {
 	leaked := a.do("cat shop/users/app/password")
 	a.doRest(a.site.section("A leaked password"))
-	for _, h := range []*host{a, b} {
+	for _, h := range a.site.each("abc") {
 		h.find(h.do(clientCLI+"AUTH app "+leaked), "WRONGPASS")
 		h.redis("AUTH app "+a.do("cat shop/users/app/password"), "OK")
 	}
 }
 
-func changeOperatorPassword(a, b *host) {
+func changeOperatorPassword(a *host) {
 	const file = "/etc/repld/password"
 	page := a.site.section("Change the operator's password")
 	leaked := a.do("cat " + file)
 	a.must("echo the machine has no devices > /dev/urandom")
 	a.do(page.next())
-	run(a.t, "cp", a.hostPath(file), b.hostPath(file))
+	for _, h := range a.site.each("bc") {
+		run(a.t, "cp", a.hostPath(file), h.hostPath(file))
+	}
 	reload := page.next()
-	for _, h := range []*host{a, b} {
+	for _, h := range a.site.each("abc") {
 		h.do(reload)
 		h.find(h.do(clientCLI+"AUTH "+leaked), "WRONGPASS")
 		h.mustServe()
@@ -81,7 +83,7 @@ func changeAddress(a, b *host) {
 	cluster.Must(b.t, b.Command("ip", "address", "del", "192.0.2.12/24", "dev", "eth0").Run())
 	b.addAddress("192.0.2.33")
 	said := a.do(page.next())
-	update := page.next("192.0.2.13", hostAddresses["w"])
+	update := page.next()
 	a.find(said, update)
 	run(a.t, "cp", b.hostPath(configPath), a.hostPath("shop/b"))
 	a.find(a.do(update), page.next())

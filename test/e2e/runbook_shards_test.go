@@ -15,11 +15,10 @@ import (
 )
 
 const (
-	shardPage         = "cluster-mode.md"
-	inAppFolder       = "cd shop/users/app && "
-	archiveFlag       = " --archive file:///backup/repld"
-	shardsWithWitness = "replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness" +
-		" --shards 3" + archiveFlag
+	shardPage   = "cluster-mode.md"
+	inAppFolder = "cd shop/users/app && "
+	archiveFlag = " --archive file:///backup/repld"
+	threeShards = "replctl init shop a=192.0.2.11 b=192.0.2.12 c=192.0.2.13 --shards 3" + archiveFlag
 )
 
 var shardRunbooks = []runbook{
@@ -35,10 +34,10 @@ var shardRunbooks = []runbook{
 func changeMachines(s *site) {
 	testenv.Long(s.t)
 	create, add := s.section("Create a cluster"), s.section("Add a machine")
-	a := s.startShards(create.next("192.0.2.13", hostAddresses["c"]), "abc")
+	a := s.startShards(create.next(), "abc")
 	a.doRest(create)
 	a.until(inAppFolder+s.section("Connect an application").next(), "^OK$")
-	a.do(add.next("192.0.2.14", hostAddresses["d"]))
+	a.do(add.next())
 	s.startSpare()
 	a.doRest(add)
 	a.doRest(s.section("Rebalance"))
@@ -55,9 +54,9 @@ func changeMachines(s *site) {
 
 func restoreShard(s *site) {
 	testenv.Long(s.t)
-	a, page := s.startShards(shardsWithWitness, "abw"), s.section("Restore a shard")
+	a, page := s.startShards(threeShards, "abc"), s.section("Restore a shard")
 	s.loseShard()
-	s.launch("abw")
+	s.launch("abc")
 	a.until(s.section("A shard that is down").says("replctl slots status")+" -o json", "down_since")
 	a.untilOK(page.next()) // once it has heard of the others
 	a.readKeys()
@@ -70,7 +69,7 @@ func restoreShard(s *site) {
 	a.do("replctl init shop --add d=" + hostAddresses["d"])
 	s.startSpare()
 	s.loseShard()
-	s.launch("aw")
+	s.launch("ac")
 	a.until("replctl slots status -o json", "down_since")
 	a.do(page.next())
 	a.asApplication("GET b", "kept")
@@ -78,17 +77,17 @@ func restoreShard(s *site) {
 
 func unsealShard(s *site) {
 	testenv.Long(s.t)
-	a, page := s.startShards(shardsWithWitness, "abw"), s.section("A group that stays sealed")
+	a, page := s.startShards(threeShards, "abc"), s.section("A group that stays sealed")
 	a.do("replctl backup create")
-	kill(s.each("abw")...)
+	kill(s.each("abc")...)
 	seal := rules.Seal{
 		Attempt: "LOST", History: "LOST", Coordinator: "d", Addr: hostAddresses["d"] + ":7600",
 	}
-	for _, h := range s.each("abw") {
+	for _, h := range s.each("abc") {
 		path := h.hostPath(h.data + "/seals-g1")
 		cluster.Must(s.t, rules.WriteLedger(vfs.Default, path, rules.Ledger{}.Seal(seal)))
 	}
-	s.launch("abw")
+	s.launch("abc")
 	a.until(page.says("replctl status"), "a restore on d has sealed it")
 	a.until("replctl slots status -o json", "down_since")
 	a.do(page.says("replctl restore --in-place --group g1 --latest --give-up NODE", "NODE", "d"))
@@ -97,7 +96,7 @@ func unsealShard(s *site) {
 
 func restoreStoppedShard(s *site) {
 	testenv.Long(s.t)
-	a, page := s.startShards(shardsWithWitness, "abw"), s.section("Without a Raft token")
+	a, page := s.startShards(threeShards, "abc"), s.section("Without a Raft token")
 	s.loseShard()
 	restore := page.says(
 		"replctl restore DATA/group-g1 --config FILE --group g1 --in-place --from OLD_URL --latest",
@@ -109,16 +108,16 @@ func restoreStoppedShard(s *site) {
 	a.until("replctl status", "repeat replctl restore with this release")
 	kill(a)
 	a.do(restore + " --force")
-	s.launch("abw")
+	s.launch("abc")
 	a.untilOK(page.says("replctl promote NODE --group g1", "NODE", "a"))
 	a.readKeys()
 }
 
 func emptyShard(s *site) {
 	testenv.Long(s.t)
-	a, page := s.startShards(shardsWithWitness, "abw"), s.section("Without a backup")
+	a, page := s.startShards(threeShards, "abc"), s.section("Without a backup")
 	s.loseShard()
-	s.launch("abw")
+	s.launch("abc")
 	a.untilOK("echo shop | " + page.says("replctl promote NODE --group g1 --bootstrap", "NODE", "a"))
 	a.untilOK("echo g1 | " + page.says("replctl slots init g1 --allow-data-loss"))
 	a.asApplication("SETNX b kept", "1")
@@ -153,8 +152,8 @@ func (s *site) startSpare() {
 // loseShard takes a backup, stops the members of g1, and deletes their copies.
 func (s *site) loseShard() {
 	s.host("a").do("replctl backup create")
-	kill(s.each("abw")...)
-	for _, h := range s.each("abw") {
+	kill(s.each("abc")...)
+	for _, h := range s.each("abc") {
 		cluster.Must(s.t, os.RemoveAll(h.hostPath(h.data+"/group-g1")))
 	}
 }

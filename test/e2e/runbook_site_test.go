@@ -50,7 +50,7 @@ const (
 )
 
 var hostAddresses = map[string]string{
-	"a": "192.0.2.11", "b": "192.0.2.12", "c": "192.0.2.14", "d": "192.0.2.13", "w": "192.0.2.15", "e": "192.0.2.16", "z": "192.0.2.20",
+	"a": "192.0.2.11", "b": "192.0.2.12", "c": "192.0.2.13", "d": "192.0.2.14", "w": "192.0.2.15", "e": "192.0.2.16", "z": "192.0.2.20",
 	"p": "192.0.2.21", "q": "192.0.2.22", "r": "192.0.2.23",
 }
 
@@ -115,8 +115,11 @@ func (s *site) initialize(names string, settings ...string) {
 	for _, name := range strings.Split(names, "") {
 		line += " " + name + "=" + hostAddresses[name] + map[string]string{"w": ":witness"}[name]
 	}
-	if names == "ab" { // init insists on a third voter
-		line += " w=192.0.2.15:witness"
+	switch names {
+	case "abw":
+		line += " --allow-one-copy"
+	case "ab": // init insists on a third node
+		line += " c=" + hostAddresses["c"]
 		settings = append([]string{manualFailover, `peers: [{name: a, addr: "192.0.2.11:7600"}, {name: b, addr: "192.0.2.12:7600"}]`}, settings...)
 	}
 	s.host("a").must(line)

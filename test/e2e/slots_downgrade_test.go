@@ -33,7 +33,7 @@ func TestOldReleaseRefusesSlots(t *testing.T) {
 
 	original, stripped := s.file("a", "repld.yml"), s.file("a", "without-slots.yml")
 	unknown := regexp.MustCompile(`(slot_space|archive|state|  debug_sleep|  replicated_users|` +
-		`  remove_copied_users): .*\n|, slots: "[^"]*"|, witnesses: \[[^\]]*\]`)
+		`  remove_copied_users): .*\n|, slots: "[^"]*"`)
 	if err := os.WriteFile(stripped, []byte(unknown.ReplaceAllString(read(t, original), "")), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -65,7 +65,7 @@ func TestStandbyLeaseAcrossRestore(t *testing.T) {
 	t.Parallel()
 	s := newTwoShards(t)
 	for _, node := range []string{"a", "b", "c"} {
-		s.edit(node, "  forward: on", "  standby_lease: true\n  forward: on", "")
+		s.edit(node, "  forward: on", "  standby_lease: true\n  forward: on", "sync: {k: 2, policy: shrink}\n")
 		s.start(node)
 	}
 	s.await("b", 0, "slots status", "")
@@ -99,7 +99,7 @@ func TestStandbyLeaseAcrossRestore(t *testing.T) {
 	cluster.Must(t, err)
 	var status admin.ClusterStatus
 	cluster.Must(t, json.Unmarshal([]byte(out), &status))
-	target := max(status.Nodes[0].Committed, status.Nodes[1].Committed)
+	target := max(status.Nodes[0].Committed, status.Nodes[1].Committed, status.Nodes[2].Committed)
 	writeAndReadLocally("replaced")
 	s.restoreG1("a", 0, fmt.Sprint("--force --to-lsn ", target), "gave up")
 	writeAndReadLocally("restored")

@@ -11,8 +11,8 @@ import (
 	"repld/test/support/testenv"
 )
 
-// R39: with the settings of replctl init, a silent standby pauses writes about as long as a
-// silent active. The test measures time, so it runs alone.
+// R39: with the settings of replctl init --allow-one-copy, a silent standby pauses writes about as
+// long as a silent active. The test measures time, so it runs alone.
 //
 // Faults: W1 (power-off of the only standby of a pair with a witness)
 func TestStandbyPowerOff(t *testing.T) {

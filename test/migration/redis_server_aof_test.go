@@ -451,7 +451,7 @@ func TestStandbyAppendsToItsAOF(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	replctl := cluster.Binary(t, "replctl")
-	s.shell("mkdir a b; " + replctl + " init redis a=127.0.0.1 b=127.0.0.2 w=127.0.0.3:witness " +
+	s.shell("mkdir a b c; " + replctl + " init redis a=127.0.0.1 b=127.0.0.2 c=127.0.0.3 " +
 		"--redis-server --dir conf")
 	p, c := s.start(s.repld, "--dir a")
 	addBallast(t, c, 64<<10)
@@ -460,8 +460,7 @@ func TestStandbyAppendsToItsAOF(t *testing.T) {
 		return "REPLD_CONFIG=conf/" + name + "/repld.yml REPLD_LISTEN=" + ip + ":7600 " +
 			"REPLD_ADMIN_HTTP=" + ip + ":7601 "
 	}
-	proctest.Start(t, s.command("env", node("w", "127.0.0.3")+"REPLD_DATA=w "+
-		"REPLD_ADMIN_SOCKET=w.sock "+cluster.Binary(t, "repld")))
+	proctest.Start(t, s.command("env", node("c", "127.0.0.3")+s.repld+" --dir c --bind 127.0.0.3"))
 	standby := proctest.Start(t, s.command("env", node("b", "127.0.0.2")+s.repld+
 		" --dir b --bind 127.0.0.2 "+appending))
 	_, c = s.start("env", node("a", "127.0.0.1")+s.repld+" --dir a --bind 127.0.0.1")

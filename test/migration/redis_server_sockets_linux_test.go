@@ -89,7 +89,7 @@ func TestVolumeWithoutHardLinksIsRefused(t *testing.T) {
 			s.requireRefusal("--dir disk", "no hard links") // there is nothing to import
 			s.shell(`rm -rf member; mkdir member; cd member
 				` + cluster.Binary(t, "replctl") + ` init redis a=127.0.0.1 b=127.0.0.2 \
-					w=127.0.0.3:witness --redis-server
+					c=127.0.0.3 --redis-server
 				REPLD_CONFIG=redis/b/repld.yml ` + s.repld + ` --print-config >out 2>&1
 				grep "^warning: .*no hard links" out`)
 			if files := s.shell("ls -A share"); files != "dump.rdb" {
