@@ -88,6 +88,7 @@ func (p *promotion) nodeFacts() promoteplan.Node {
 		Stateless:      p.state.MissingReason() != "",
 		Held:           p.self.IsOnHold(),
 		AbandonsVoters: p.abandonsVoters(),
+		MayShrink:      p.policy.mayStartWithSmallerSyncSet(),
 		SharedToken:    p.token.Shared(),
 		HasHook:        p.hooks.HasPrePromote(),
 		HasArchive:     p.o.Archive.Enabled(),

@@ -110,7 +110,7 @@ func testArchivedEpochIsPersisted(t *testing.T) {
 func TestRollbackToArchivedTarget(t *testing.T) { bubble.Test(t, testRollbackToArchivedTarget) }
 func testRollbackToArchivedTarget(t *testing.T) {
 	c, _, end := staleSurvivor(t, onRaft)
-	req := admin.PromoteRequest{Before: "DEL first", AllowDataLoss: true, Plan: true}
+	req := admin.PromoteRequest{Before: "DEL first", AllowDataLoss: true, Sync: new(0), Plan: true}
 	if plan := c.mustPromote(req); !plan.Allowed || plan.Moment.LSN != end.LSN-2 || plan.ArchivedTo != end.LSN-2 {
 		t.Fatalf("the archive ends at %s; plan %+v, target %+v", end, plan, plan.Moment)
 	}

@@ -57,6 +57,9 @@ type Node struct {
 	// cluster agree (R16). It can never reach them, so the operator must vouch for them.
 	AbandonsVoters bool
 
+	// MayShrink is set if sync.policy shrink applies.
+	MayShrink bool
+
 	SharedToken, HasHook, HasArchive bool
 }
 

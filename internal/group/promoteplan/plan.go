@@ -77,8 +77,11 @@ func (p *planner) setOptions() {
 	if p.Target == nil {
 		return
 	}
-	// The other nodes cannot ack until they are rebuilt. Package syncset then raises k again.
-	p.Options.K = cmp.Or(req.Sync, new(0))
+	// The other nodes cannot ack until they are rebuilt. Only the policy shrink may do without them
+	// meanwhile (R41); package syncset then raises k again.
+	if p.Node.MayShrink {
+		p.Options.K = cmp.Or(req.Sync, new(0))
+	}
 	p.Options.Cut = new(p.Target.Cut)
 	p.usesArchive = true
 	// A standby that lags behind the archive knows of the epoch all the same.
@@ -239,16 +242,16 @@ func VoterReachable(voter string) failover.Refusal {
 func (p *planner) refuseWithoutQuorum(lost *QuorumLoss, withConsent []failover.Refusal) bool {
 	p.Result.LossSummary = ""
 	r := refusal.New(failover.ReasonNoQuorum, lost.Text, "start or reconnect one of them")
-	// --sync 0 lifts that one. A point-in-time promotion implies it.
+	// --sync 0 lifts that one.
 	blockers := slices.DeleteFunc(slices.Clone(withConsent), func(r failover.Refusal) bool {
-		return r.Overridable || (r.Reason == failover.ReasonTooFewStandbys && p.Target == nil)
+		return r.Overridable || r.Reason == failover.ReasonTooFewStandbys
 	})
 	if len(blockers) > 0 {
 		return p.refuse(append([]failover.Refusal{r}, blockers...)...)
 	}
 	forced := "run replctl promote " + p.Node.Name + " --sync 0 --allow-data-loss"
 	if p.Target != nil {
-		forced = "repeat the command with --allow-data-loss"
+		forced = "repeat the command with --sync 0 --allow-data-loss"
 	}
 	r.Remedy += ", or, if they are permanently lost, " + forced
 	r.Overridable = len(withConsent) == 0

@@ -244,12 +244,23 @@ func TestMake(t *testing.T) {
 
 // Without a quorum, the remedy names the command that forces the promotion only if that would work.
 func TestLostQuorumSuggestsWorkingCommand(t *testing.T) {
-	for _, w := range [][]change{{noQuorum}, {noQuorum, held}} {
+	for _, w := range [][]change{{noQuorum}, {noQuorum, held}, {noQuorum, archive(10, 0), target(7), acceptCut}} {
 		p, _ := newWorld(w).plan(t)
 		forced, _ := newWorld(append(w, sync0, consent)).plan(t)
 		suggested := strings.Contains(p.Err.Error(), "--sync 0 --allow-data-loss")
 		if suggested != (forced.Err == nil) || admin.AllOverridable(p.Result.Refusals) {
 			t.Errorf("the refusal is %q, and the error of that command %v", p.Err, forced.Err)
+		}
+	}
+}
+
+// R41: a rollback does without a synchronous standby only if the policy or the request says so.
+func TestRollbackKeepsSyncK(t *testing.T) {
+	mayShrink := func(w *world) { w.Node.MayShrink = true }
+	for i, more := range [][]change{{}, {mayShrink}, {sync0}} {
+		p, _ := newWorld(append(more, archive(10, 0), target(7), dryRun)).plan(t)
+		if lowered := p.Options.K != nil && *p.Options.K == 0; p.Err != nil || lowered != (len(more) > 0) {
+			t.Errorf("case %d: k is lowered: %t; error: %v", i, lowered, p.Err)
 		}
 	}
 }
