@@ -23,13 +23,24 @@ var buildingRelease sync.Mutex
 // optimization, so a test that needs any release but the last is a long test.
 func Released(t testing.TB, commit string) string {
 	t.Helper()
+	return releasedProgram(t, commit, "repld")
+}
+
+// ReleasedReplctl is like [Released] for replctl.
+func ReleasedReplctl(t testing.TB, commit string) string {
+	t.Helper()
+	return releasedProgram(t, commit, "replctl")
+}
+
+func releasedProgram(t testing.TB, commit, name string) string {
+	t.Helper()
 	if commit != Releases[len(Releases)-1] {
 		testenv.Long(t)
 	}
 	if err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
 		testenv.Missing(t, "git-history", "commit %s is missing: run git fetch --unshallow", commit)
 	}
-	path := Binary(t, "repld") + "-" + commit
+	path := Binary(t, name) + "-" + commit
 	buildingRelease.Lock()
 	defer buildingRelease.Unlock()
 	if _, err := os.Stat(path); err == nil {
@@ -37,9 +48,9 @@ func Released(t testing.TB, commit string) string {
 	}
 	const script = `"$(git rev-parse --show-toplevel)/tools/unpack-release.sh" "$1" "$2"
 		go build -C "$2" -gcflags 'repld/...=-N -l -dwarf=false' \
-			-ldflags '-w -X main.version=released' -o "$3.$$" ./cmd/repld
+			-ldflags '-w -X main.version=released' -o "$3.$$" "./cmd/$4"
 		mv "$3.$$" "$3"`
-	build := exec.Command("sh", "-ec", script, "sh", commit, t.TempDir(), path)
+	build := exec.Command("sh", "-ec", script, "sh", commit, t.TempDir(), path, name)
 	if out, err := build.CombinedOutput(); err != nil {
 		testenv.SetupFailed(t, "build %s: %v\n%s", filepath.Base(path), err, out)
 	}
