@@ -20,8 +20,8 @@ import (
 	"repld/test/support/testenv"
 )
 
-// Sidekiq keeps one address and password, while its Redis is replaced by repld redis-server, gets two
-// standbys as the manual describes, fails over, and gets a third. Jobs wait across each step.
+// Sidekiq keeps one address and password, while its Redis is replaced by repld redis-server, gets
+// two standbys as the manual describes, fails over, and gets a third. Jobs wait across each step.
 func TestQueueFromRedisToCluster(t *testing.T) {
 	testenv.Long(t)
 	const password = "sesame"

@@ -12,7 +12,7 @@ import (
 )
 
 // TestActiveActive implements make demo-groups. Group orders is active on a, and carts on b. When a
-// is killed, another node takes its group over, and a takes its group back when it returns (R1, R15).
+// is killed, another node serves its group, and a takes it back when it returns (R1, R15).
 // Faults: M2 (SIGKILL of a process that is active in one group and standby in another)
 func TestActiveActive(t *testing.T) {
 	say := func(format string, args ...any) {
