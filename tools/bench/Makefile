@@ -32,7 +32,7 @@ bench-servers: ## build bin/etcd for comparison
 
 NEWER := bin/others/redis-server@8.8 bin/others/valkey-server@9.1
 
-bench-tls: bench-tool $(NEWER) ## a cluster of replctl init over TLS, compared with Valkey 9 and Redis 8, which micromamba installs
+bench-tls: bench-tool $(NEWER) ## a cluster of replctl init over TLS, compared with Valkey 9 and Redis 8, which micromamba installs (BENCH=-pair: with a witness)
 	$(BENCHRUN) -systems tls,valkey9-tls-1,valkey9-tls,redis8-tls-1,redis8-tls -rows set:64,get:64 $(TURNS) -keys 100000 $(BENCH)
 
 bench-latency: bench-tool bin/others/valkey-server@9.1 ## p50 and p99 of that cluster's writes at fixed rates, compared with Valkey and WAIT
@@ -56,7 +56,7 @@ bench-reads: bench-tool
 	$(BENCHRUN) -systems repld,redis -rows get:1,get:64,get:64x16 $(TURNS) $(BENCH)
 
 bench-memory: bench-tool
-	$(BENCHRUN) -systems repldw -rows set:256,set:64x16 -rounds 1 -seconds 10 $(BENCH)
+	$(BENCHRUN) -systems repld2,repldw -rows set:256,set:64x16 -rounds 1 -seconds 10 $(BENCH)
 
 bench-peers: bench-tool bench-servers
 	$(BENCHRUN) -systems repld1,etcd,postgres -rows set:64 $(TURNS) -keys 100000 $(BENCH)
@@ -105,7 +105,7 @@ bench-copies: bench-tool ## measure incremental backup, restore replay and memor
 	@bin/bench backup -bin bin $(COPIES)
 
 .PHONY: bench-recovery
-bench-recovery: bench-tool ## seconds for each GB of backup, seeding, verify, export, restore and import (GB=1; NODES=3 for three data nodes)
+bench-recovery: bench-tool ## seconds for each GB of backup, seeding, verify, export, restore and import (GB=1; NODES=2 for a pair with a witness)
 	@bin/bench recovery -bin bin $(GB:%=-gb %) $(NODES:%=-nodes %) $(BENCH)
 
 bench-types: bench-tool ## queues, sets, hashes, streams, locks and large collections, compared with redis-server waiting for a replica

@@ -2,6 +2,9 @@
 // throughput, which is the default, failover, fleet, backup and recovery. docs/performance.md has
 // the main results, and RESULTS.md the others.
 //
+// Where a benchmark stands for a user's cluster, it runs three data nodes. -pair selects two data
+// nodes and a witness instead, with sync.policy shrink. bench failover measures both.
+//
 // # Throughput
 //
 // bench measures durable SET and GET at several client counts, pipeline depths and value sizes.

@@ -42,6 +42,7 @@ func parseFleet(args []string) (o fleetOptions, err error) {
 	flags.IntVar(&o.bursts, "bursts", 1, "number of rounds of the part burst")
 	flags.DurationVar(&o.idle, "idle", 10*time.Second, "how long connections are idle before their memory is measured")
 	flags.BoolVar(&o.alone, "alone", false, "leave out Valkey")
+	flags.BoolVar(&o.pair, "pair", false, pairUsage)
 	flags.BoolVar(&o.keep, "keep", false, "keep the data and the logs, as after a failure")
 	parts := flags.String("parts", strings.Join(fleetParts, ","), "parts to run, separated by commas")
 	if err := flags.Parse(args); err != nil {

@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 
 	"repld/test/support/cgroup"
 	"repld/test/support/clientfleet"
 	"repld/test/support/cluster/harness"
 )
 
-// fleetRepld is two data nodes and a witness as replctl init writes them.
+// fleetRepld is a cluster as replctl init writes it.
 type fleetRepld struct {
 	clientfleet.Repld
 	meter   meter
@@ -20,10 +19,9 @@ type fleetRepld struct {
 
 func (r *fleetRepld) initialize(ctx context.Context, o fleetOptions) (err error) {
 	settings := harness.Settings{}
-	r.Cluster, err = harness.New(harness.Spec{
-		Nodes: pairAndWitness(), Repld: filepath.Join(o.bin, "repld"), Dir: o.dir,
-		Init: harness.Init{Archive: true, ForwardListener: true, Settings: func(*harness.Node) harness.Settings { return settings }},
-	})
+	r.Cluster, err = harness.New(o.userCluster(o.dir, harness.Init{
+		Archive: true, ForwardListener: true, Settings: func(*harness.Node) harness.Settings { return settings },
+	}))
 	if err != nil {
 		return err
 	}

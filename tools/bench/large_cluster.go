@@ -98,12 +98,15 @@ func (r *largeReport) loadCluster(ctx context.Context, o options) error {
 	return r.addPeakMemory(&c.deployment)
 }
 
-// operateCluster loads two data nodes with a witness, and measures rates and operations.
+// operateCluster loads a cluster, and measures rates and operations.
 func (r *largeReport) operateCluster(ctx context.Context, o options) (err error) {
-	r.Systems = []string{"two data nodes and a witness"}
+	r.Systems = []string{"three data nodes"}
+	if o.pair {
+		r.Systems = []string{"two data nodes and a witness"}
+	}
 	var c largeCluster
 	defer c.stop()
-	if err := c.start(ctx, o, pairAndWitness()); err != nil {
+	if err := c.start(ctx, o, o.userNodes()); err != nil {
 		return err
 	}
 	if o.keys, err = r.measureLoad(ctx, o, &c.deployment); err != nil {
@@ -120,13 +123,15 @@ func (r *largeReport) operateCluster(ctx context.Context, o options) (err error)
 }
 
 func (r *largeReport) measureOperations(ctx context.Context, o options, c *largeCluster) error {
+	killed := c.active
 	if err := r.timed("failover: kill -9 until the next write", func() error {
-		c.active.server.Kill()
-		c.halt(c.active.server)
+		killed.server.Kill()
+		c.halt(killed.server)
 		return c.findActive(ctx)
 	}); err != nil {
 		return err
 	}
+	c.standby = killed
 	o.seconds = min(o.seconds, 1)
 	reads := largeWorkload{name: "GET, zipfian, first second after the failover", zipfian: true}
 	if err := r.measureRate(ctx, o, &c.deployment, reads); err != nil {

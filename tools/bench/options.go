@@ -25,6 +25,7 @@ type options struct {
 	keep     bool
 	together bool
 	other    string
+	pair     bool
 
 	redisProgram string // default: redis-server
 
@@ -75,10 +76,11 @@ func parse(args []string) (options, error) {
 		"workloads as REQUEST:CLIENTS[xPIPELINE][:VALUE_BYTES], such as set:64,set:64x16,set:64:1024,get:64; "+
 			"default: SET and GET with -clients, 64x16, and 1 KiB values")
 	flags.StringVar(&systems, "systems", "repld,redis,repld1,redis1",
-		"systems to measure: repld, repld1 (with a standby), repldw (with a standby and a witness), other (repld1"+
+		"systems to measure: repld, repld1 (with a standby), repld2 (with two), repldw (with one and a witness), other (repld1"+
 			" from -other), redis, redis1 (with a replica), redis8, valkey9, redis8-1 and valkey9-1 (likewise), etcd, "+
 			"postgres; tls, socket and standby (a cluster of replctl init, over TLS or the socket of its active or standby), "+
 			"redis8-tls, valkey9-tls, redis8-tls-1 and valkey9-tls-1; SYSTEM@DIR takes repld from DIR, to compare builds")
+	flags.BoolVar(&o.pair, "pair", false, pairUsage)
 	flags.IntVar(&o.keys, "keys", 1_000_000, "number of distinct keys, all written before the measurement")
 	flags.IntVar(&o.value, "value", 100, "value size in bytes; half of each value is compressible")
 	flags.BoolVar(&quick, "quick", false, "run a single round of 1 s with 100,000 keys")

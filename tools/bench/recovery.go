@@ -44,12 +44,12 @@ func recoveryMain(ctx context.Context, args []string) (err error) {
 	bin := flags.String("bin", "bin", "directory with repld and replctl")
 	dir := flags.String("dir", ".bench", "where to create the working directory, which stays only after a failure")
 	flags.Float64Var(&b.gb, "gb", 1, "size of the values in GB")
-	flags.IntVar(&b.dataNodes, "nodes", 2, "data nodes: 2, with a witness, or 3")
+	flags.IntVar(&b.dataNodes, "nodes", 3, "data nodes: 3, or 2 with a witness and sync.policy shrink")
 	flags.StringVar(&b.memory, "memory", "1GiB", "limits.memory of each data node")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	b.o = options{keys: int(b.gb * 1e9 / recoveryValueBytes), value: recoveryValueBytes}
+	b.o = options{keys: int(b.gb * 1e9 / recoveryValueBytes), value: recoveryValueBytes, pair: b.dataNodes == 2}
 	if b.o.keys < 1000 || b.dataNodes < 2 || b.dataNodes > 3 {
 		return errors.New("-gb must be at least 0.001, and -nodes 2 or 3")
 	}
@@ -102,13 +102,8 @@ func (b *recoveryBench) run(ctx context.Context) error {
 }
 
 func (b *recoveryBench) start(ctx context.Context) (err error) {
-	nodes := pairAndWitness()
-	if b.dataNodes == 3 {
-		nodes = dataNodes(3)
-	}
-	b.cluster, err = harness.Start(ctx, harness.Spec{
-		Nodes: nodes, Repld: filepath.Join(b.o.bin, "repld"), Dir: b.o.dir,
-		Init: harness.Init{Archive: true, Settings: func(n *harness.Node) harness.Settings {
+	b.cluster, err = harness.Start(ctx, b.o.userCluster(b.o.dir, harness.Init{
+		Archive: true, Settings: func(n *harness.Node) harness.Settings {
 			if n.Witness {
 				return nil
 			}
@@ -119,8 +114,8 @@ func (b *recoveryBench) start(ctx context.Context) (err error) {
 				"limits.memory": b.memory, "archive.backup_every": nil, "archive.retain": nil, "verify.every": "0s",
 				"wal.retain": fmt.Sprint(max(retain>>20, 4), "MiB"), "wal.segment_size": fmt.Sprint(max(retain>>24, 1), "MiB"),
 			}
-		}},
-	})
+		},
+	}))
 	if err != nil {
 		return err
 	}

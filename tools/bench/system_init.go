@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"path/filepath"
 	"strings"
 
 	"repld/test/support/cluster/harness"
 )
 
-// initSystems returns two data nodes and a witness as replctl init writes them, with an archive.
+// initSystems returns a cluster as replctl init writes it, with an archive.
 // The systems differ in where their clients connect, and in client.standby_lease.
 func initSystems() (all []system) {
 	for _, way := range []struct {
@@ -55,7 +54,7 @@ func (r *deployment) initialize(
 	}})
 }
 
-// standbyOf returns the other data node of a cluster from startInit.
+// standbyOf returns another data node of a cluster from startInit.
 func (r *deployment) standbyOf(active *harness.Node) *harness.Node {
 	if active == r.cluster.Nodes[0] {
 		return r.cluster.Nodes[1]
@@ -63,13 +62,11 @@ func (r *deployment) standbyOf(active *harness.Node) *harness.Node {
 	return r.cluster.Nodes[0]
 }
 
-// startInit starts two data nodes and a witness, and returns the active.
+// startInit starts a cluster of replctl init, and returns the active.
 func (r *deployment) startInit(
 	ctx context.Context, o options, dir string, init harness.Init,
 ) (active *harness.Node, err error) {
-	r.cluster, err = harness.Start(ctx, harness.Spec{
-		Nodes: pairAndWitness(), Repld: filepath.Join(o.bin, "repld"), Dir: dir, Init: init,
-	})
+	r.cluster, err = harness.Start(ctx, o.userCluster(dir, init))
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +75,7 @@ func (r *deployment) startInit(
 		server.Process = n.Process()
 		r.all = append(r.all, server)
 	}
-	active, _, err = harness.FindActive(ctx, 0, r.cluster.Nodes[:2])
+	active, _, err = harness.FindActive(ctx, 0, r.cluster.Nodes)
 	return active, err
 }
 

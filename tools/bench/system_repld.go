@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"maps"
 	"path/filepath"
+	"slices"
 
 	"repld/internal/operate/admin"
 	"repld/test/support/cluster/harness"
@@ -50,6 +52,10 @@ func (r *deployment) launchRepld(o options, dir string, nodes []harness.NodeSpec
 	if err := r.declare(o.bin, dir, harness.Loopback, nodes); err != nil {
 		return err
 	}
+	if slices.Equal(nodes, pairAndWitness()) { // under block, its standby could not take over
+		data = maps.Clone(data)
+		data["sync.policy"] = "shrink"
+	}
 	for _, n := range r.cluster.Nodes {
 		n.Log = filepath.Join(o.dir, n.Name+".log") // dir is removed after each round
 		if _, err := r.addRepld(n, common, data); err != nil {
@@ -70,6 +76,23 @@ func dataNodes(count int) (nodes []harness.NodeSpec) {
 // pairAndWitness declares two data nodes and a witness.
 func pairAndWitness() []harness.NodeSpec { return append(dataNodes(2), harness.Witness("w")) }
 
+// pairUsage describes the flag -pair.
+const pairUsage = "run two data nodes and a witness, with sync.policy shrink, where a benchmark has a user's three data nodes"
+
+// userNodes declares the nodes of a benchmark that stands for a user's cluster.
+func (o options) userNodes() []harness.NodeSpec {
+	if o.pair {
+		return pairAndWitness()
+	}
+	return dataNodes(3)
+}
+
+// userCluster returns those nodes as a cluster of replctl init in dir. The harness gives a pair
+// --allow-one-copy.
+func (o options) userCluster(dir string, init harness.Init) harness.Spec {
+	return harness.Spec{Nodes: o.userNodes(), Repld: filepath.Join(o.bin, "repld"), Dir: dir, Init: init}
+}
+
 func startRepld(ctx context.Context, o options, dir string) (*deployment, error) {
 	return startRepldWith(ctx, o, dir, dataNodes(1), nil)
 }
@@ -84,6 +107,10 @@ func startOther(ctx context.Context, o options, dir string) (*deployment, error)
 		return nil, errors.New("-other names the folder of the other build")
 	}
 	return startRepldPair(ctx, o, dir)
+}
+
+func startRepldThree(ctx context.Context, o options, dir string) (*deployment, error) {
+	return startRepldWith(ctx, o, dir, dataNodes(3), nil)
 }
 
 // startRepldWitness starts an active, a standby and a witness, to measure the overhead of the

@@ -26,6 +26,7 @@ type system struct {
 const (
 	nameRepld  = "repld"
 	nameRepld1 = "repld + 1 standby"
+	nameRepld2 = "repld + 2 standbys"
 	nameRepldW = "repld + 1 standby + witness"
 	nameOther  = "other build + 1 standby"
 	nameRedis  = "redis"
@@ -50,6 +51,7 @@ func allSystems() []system {
 		},
 		{id: "repld1", name: nameRepld1, types: true, pipelines: true, start: startRepldPair},
 		{id: "other", name: nameOther, types: true, pipelines: true, start: startOther},
+		{id: "repld2", name: nameRepld2, types: true, pipelines: true, start: startRepldThree},
 		{id: "repldw", name: nameRepldW, types: true, pipelines: true, start: startRepldWitness},
 		{
 			id: "redis1", name: nameRedis1, types: true, pipelines: true,
