@@ -49,6 +49,10 @@
 // 17c245d7/ holds the same from that release, with saved replies of reads, and a shard in which
 // keys were restored and a purge has run.
 //
+// 0925cbc1/ holds the same from that release, with records that name their channels or their
+// restore, for TestGoldenRecordNotes, and the whole directory of a repld redis-server, for
+// TestGoldenRedisServer.
+//
 // intent/ holds a membership record with an intent, for TestGoldenIntent in package failover.
 //
 // notes/ holds one of each kind of note that an archive can have, for TestArchiveNotes.
