@@ -99,7 +99,7 @@ func newDeployment(t *testing.T, deploy string) (dir string) {
 	return dir
 }
 
-// sentinelClient returns a client for a master of the release db, whose third node may be a witness.
+// sentinelClient returns a client for a master of the release db, with or without a witness.
 func sentinelClient(t *testing.T, dir, master string) redis.UniversalClient {
 	o := appOptions(t, dir)
 	o.MasterName = master

@@ -22,7 +22,7 @@ type Options struct {
 	// run for up to three times their share of the budget.
 	MinKills, MinCuts int
 	Scenarios         []string // names; default: all
-	// Rounds, if not 0, is the number of rounds of each scenario. The budget then only limits its time.
+	// Rounds, if not 0, is the number of rounds of each scenario. The budget is then a time limit.
 	Rounds int
 	// Selects the faults, but not process scheduling; default: from the clock.
 	Seed uint64
