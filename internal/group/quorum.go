@@ -35,10 +35,31 @@ type quorumLoss struct {
 	voters    int
 	reachable []string // includes this node
 	missing   []string
+	replaced  []string // those of missing that run, but with a new data directory
+}
+
+func (m quorumLoss) lacksMajority() bool { return len(m.reachable) <= m.voters/2 }
+
+// discount counts the reachable voters that have no vote yet as missing.
+func (m *quorumLoss) discount(isReplaced func(voter string) bool) {
+	var voting []string
+	for _, v := range m.reachable {
+		if isReplaced(v) {
+			m.missing, m.replaced = append(m.missing, v), append(m.replaced, v)
+		} else {
+			voting = append(voting, v)
+		}
+	}
+	m.reachable = voting
 }
 
 func (m quorumLoss) String() string {
-	return fmt.Sprintf("quorum lost: %d of %d voters are reachable (%s), but a majority is needed; missing: %s", len(m.reachable), m.voters, strings.Join(m.reachable, ", "), strings.Join(m.missing, ", "))
+	text := fmt.Sprintf("quorum lost: %d of %d voters are reachable (%s), but a majority is needed; missing: %s",
+		len(m.reachable), m.voters, strings.Join(m.reachable, ", "), strings.Join(m.missing, ", "))
+	if len(m.replaced) > 0 {
+		text += fmt.Sprintf(" (the new data directory of %s has no vote yet)", strings.Join(m.replaced, ", "))
+	}
+	return text
 }
 
 // lostMajority reports whether the Raft log has lost its majority, judging by connections and
@@ -51,16 +72,8 @@ func (q quorumChecker) lostMajority() (m quorumLoss, lost bool) {
 	if lost || len(m.missing) == 0 || !q.raft.Started() {
 		return m, lost // if all voters run, they can create a new log together
 	}
-	voting := m.reachable[:0]
-	for _, v := range m.reachable {
-		if q.condition(v).CanVote() {
-			voting = append(voting, v)
-		} else {
-			m.missing = append(m.missing, v)
-		}
-	}
-	m.reachable = voting
-	return m, len(voting) <= m.voters/2
+	m.discount(func(v string) bool { return !q.condition(v).CanVote() })
+	return m, m.lacksMajority()
 }
 
 // countReachable divides the voters that are not excluded into reachable and missing ones, and
@@ -77,7 +90,7 @@ func (q quorumChecker) countReachable(voters []string) (m quorumLoss, lost bool)
 		}
 	}
 	m.voters = len(m.reachable) + len(m.missing)
-	return m, len(m.reachable) <= m.voters/2
+	return m, m.lacksMajority()
 }
 
 // confirmLoss returns the details if the token cannot be read because the quorum is lost. Otherwise

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,10 +40,12 @@ func (p *promotion) decideWithNewToken(ctx context.Context) failover.Plan {
 	})
 }
 
-// findLiveVoter returns a missing voter that shows any sign of life, or "".
+// findLiveVoter returns a missing voter that shows any sign of life, or "". One that runs with a new
+// data directory has lost its vote, so it supports no active.
 func (p *promotion) findLiveVoter(ctx context.Context) string {
 	for _, v := range p.lost.missing {
-		if p.voterAlive(ctx, v) {
+		replaced := slices.Contains(p.lost.replaced, v) && !p.quorum.condition(v).CanVote()
+		if !replaced && p.voterAlive(ctx, v) {
 			return v
 		}
 	}
