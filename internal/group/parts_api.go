@@ -4,6 +4,7 @@ import (
 	"repld/internal/group/api"
 	"repld/internal/group/peers"
 	"repld/internal/group/store"
+	"repld/wal"
 )
 
 // ClusterView returns the view of all nodes that a data node or a witness has through others.
@@ -92,6 +93,7 @@ func (g *builder) bindReporter() {
 		ResidentMemory:    g.node.ResidentMemory,
 		History:           new(api.LoadHistory),
 		SalvageLog:        g.Salvage.LogStatus,
+		Unacknowledged:    func(d wal.Diverged) bool { return g.node.Origin.Unacknowledged(g.Log, d) },
 		Backlogs:          g.jobs.Backlogs,
 		CertificateExpiry: g.node.CertificateExpiry,
 	}

@@ -184,3 +184,23 @@ func testRebootstrapQuarantinesOldHistory(t *testing.T) {
 		})
 	}
 }
+
+// R9: after an ordinary failover, the old active quarantines the write that no client saw succeed.
+// That asks nothing of an operator, so the status does not count it.
+func TestUnacknowledgedRecordsNeedNoOperator(t *testing.T) {
+	bubble.Test(t, testUnacknowledgedRecordsNeedNoOperator)
+}
+func testUnacknowledgedRecordsNeedNoOperator(t *testing.T) {
+	c := startThreeNodes(t, nil)
+	a := c.nodes["a"]
+	c.network.isolate("a", "b", "c")
+	if err := a.set("unacknowledged", "1"); err == nil {
+		t.Fatal("an isolated active has acknowledged a write")
+	}
+	c.promote("b")
+	c.network.heal()
+	c.waitSettled("b")
+	if saved, counted := a.quarantined(), a.nodeStatus().Diverged; len(saved) != 1 || counted != 0 {
+		t.Errorf("a has quarantined %v, and its status counts %d ranges", saved, counted)
+	}
+}

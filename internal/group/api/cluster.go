@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -112,7 +113,8 @@ func addObservedLag(c *admin.ClusterStatus, active admin.NodeStatus) {
 		}
 		if n := &c.Nodes[i]; n.Durable.LSN < active.Durable.LSN {
 			n.Lag.Records = uint64(active.Durable.LSN - n.Durable.LSN)
-			n.Lag.Bytes, n.Lag.Seconds = s.Bytes, s.Seconds
+			n.Lag.Bytes = cmp.Or(s.Bytes, n.Lag.Bytes) // the active has no estimate during a snapshot
+			n.Lag.Seconds = s.Seconds
 		}
 		if s.InSync && s.Seconds >= lagAlarmSeconds {
 			c.RaiseAlarm("standby-behind "+s.Node, fmt.Sprintf("%s: is %.0f s behind, so writes "+

@@ -96,7 +96,7 @@ func (m Collector) Collect(out chan<- prometheus.Metric) {
 	apart, _ := m.Clocks.MaxSkew(s.Node)
 	gauge("clock_difference_seconds",
 		"largest wall clock offset of another node from this node; negative if the other clock is behind", apart.Seconds())
-	gauge("diverged", "quarantined log ranges", float64(s.Diverged))
+	gauge("diverged", "quarantined log ranges that may contain acknowledged writes", float64(s.Diverged))
 	gauge("log_bytes", "size of the log on disk", float64(s.LogBytes))
 	gauge("state_bytes", "size of the state on disk", float64(s.StateBytes))
 	gauge("keys", "keys in the state", float64(s.Keys))

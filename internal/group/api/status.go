@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"repld/failover"
@@ -48,6 +49,8 @@ type Reporter struct {
 	Closed  func() string        // see admin.NodeStatus.Closed
 
 	SalvageLog func() *admin.SalvageLog
+	// Unacknowledged reports whether a quarantined range is known to have no acknowledged write.
+	Unacknowledged func(wal.Diverged) bool
 
 	// Replication.
 	Sender         *replicate.Sender
@@ -156,10 +159,8 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 		load.DiskReads, load.BlockHits, load.BlockMisses = m.Misses, uint64(m.CacheHits), uint64(m.CacheMisses)
 		rp.Store.State.Release()
 	}
-	if saved, err := wal.ListDiverged(rp.Settings.FS, rp.Settings.DivergedDir); err == nil {
-		s.Diverged = len(saved)
-	}
-	if s.Diverged > 0 {
+	if saved, err := wal.ListDiverged(rp.Settings.FS, rp.Settings.DivergedDir); err == nil && len(saved) > 0 {
+		s.Diverged = len(slices.DeleteFunc(saved, rp.Unacknowledged))
 		s.SalvageLog = rp.SalvageLog()
 	}
 	if rp.ServesStandbys() {
@@ -233,11 +234,26 @@ func (rp *Reporter) fillStandbyStatus(s *admin.NodeStatus) {
 	}
 	if end > s.Durable.LSN {
 		s.Lag.Records = uint64(end - s.Durable.LSN)
-		if n := uint64(s.Durable.LSN - s.Start.LSN); n > 0 {
-			s.Lag.Bytes = int64(float64(s.LogBytes) / float64(n) * float64(s.Lag.Records))
-		}
+		s.Lag.Bytes = missingBytes(r, s.Lag.Records, rp.Store.Log.Segments())
 		s.Lag.Seconds = rp.Store.FrameAgeSeconds(s.Durable.LSN)
 	}
+}
+
+// missingBytes estimates what a standby has yet to receive: the rest of its snapshot, or else
+// records as large as those in its segments, whose files are larger than their frames.
+func missingBytes(r replicate.ReceiverStatus, records uint64, segments []wal.SegmentInfo) int64 {
+	if r.Seeding != nil {
+		return r.Seeding.Total - r.Seeding.Done
+	}
+	var bytes, stored float64
+	for _, s := range segments {
+		bytes += float64(s.Bytes)
+		stored += float64(s.Last + 1 - s.First)
+	}
+	if stored == 0 {
+		return 0
+	}
+	return int64(bytes / stored * float64(records))
 }
 
 // standbyStatuses returns the active's view of each configured standby.
