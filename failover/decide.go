@@ -259,7 +259,9 @@ func (q *ruleEval) planNextSyncSet() {
 func (q *ruleEval) countCaughtUp(members []string) (n int) {
 	_, target := q.mostAdvanced()
 	for _, m := range members {
-		if q.isLogTrusted(m) && q.wouldAcknowledge(m) && q.answers[m].Position.LSN+maxCandidateLag >= target.LSN {
+		a := q.answers[m]
+		near := a.Position.LSN+maxCandidateLag >= target.LSN && !needsSnapshot(a, q.answers[q.Candidate])
+		if q.isLogTrusted(m) && q.wouldAcknowledge(m) && near {
 			n++
 		}
 	}

@@ -134,8 +134,8 @@ func (Drained) event()             {}
 func (HandedOver) event()          {}
 func (WriterStopped) event()       {}
 
-// StepTimeouts limits each step of a promotion or switchover (R12). FastForward and Replay limit
-// the time without progress. The other fields limit the total time.
+// StepTimeouts limits each step of a promotion or switchover (R12). FastForward, EpochStart
+// and Replay limit the time without progress. The other fields limit the total time.
 type StepTimeouts struct {
 	Survey      time.Duration // default 5 s
 	Token       time.Duration // default 10 s

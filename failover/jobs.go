@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"repld/internal/base/failpoint"
+	"repld/internal/base/sleep"
+	"repld/wal"
 )
 
 // jobs runs the asynchronous actions. Jobs that access the log run one at a time, so a writer is
@@ -16,6 +19,8 @@ type jobs struct {
 	r       *Runner
 	wg      sync.WaitGroup
 	logLock chan struct{} // capacity 1: held by the job that touches the log
+
+	catchingUp atomic.Bool // see Runner.CatchingUp
 
 	mu struct {
 		sync.Mutex
@@ -99,6 +104,7 @@ func (j *jobs) startLogJob(a Action) {
 		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event { return j.fencePeers(ctx, a) })
 	case FastForward:
 		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event {
+			defer j.watchCatchUp(ctx, a.Attempt, j.r.Epoch(), []string{a.From})()
 			return FastForwardDone{Attempt: a.Attempt, Err: h.FastForward(ctx, a.From, a.To, j.progressFunc(a.Attempt))}
 		})
 	case StartEpoch:
@@ -155,6 +161,35 @@ func (j *jobs) progressFunc(attempt uint64) func(string) {
 	return func(text string) { j.postEvent(Progressed{Attempt: attempt, Text: text}) }
 }
 
+// catchUpInterval is how often a stage that waits for a copy looks at its progress. An ordinary
+// promotion has ended before the first look.
+const catchUpInterval = 500 * time.Millisecond
+
+// watchCatchUp reports progress while the copy of this node or of one of peers advances, until stop
+// is called. A new attempt would have to send and check parts of a snapshot again, so with a fixed
+// timeout a large one might never arrive (R35).
+func (j *jobs) watchCatchUp(ctx context.Context, attempt uint64, epoch wal.Epoch, peers []string) (stop func()) {
+	if j.r.o.Heartbeats == nil {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		defer j.catchingUp.Store(false)
+		tracker := newCatchUpTracker(epoch, append([]string{j.r.o.Node}, peers...))
+		for sleep.For(ctx, catchUpInterval) == nil {
+			j.catchingUp.Store(true)
+			if advanced, text := tracker.observe(j.r.o.Heartbeats()); advanced {
+				j.postEvent(Progressed{Attempt: attempt, Text: fmt.Sprintf("epoch %d: %s", epoch, text)})
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watcher.Wait()
+	}
+}
+
 // survey loads the token and queries the nodes concurrently. The result is only advisory: the token
 // is acquired by compare-and-set on the loaded revision, and only the answers to the fence are
 // binding. survey returns before the step times out, because a list of missing nodes is more useful
@@ -209,7 +244,9 @@ func (j *jobs) acquireToken(ctx context.Context, a AcquireToken) Event {
 // startEpoch starts the epoch and makes this node a voter once the first record is committed. Its
 // log then defines the history, even if it was blank or possibly incomplete before (R11).
 func (j *jobs) startEpoch(ctx context.Context, a StartEpoch) Event {
+	stop := j.watchCatchUp(ctx, a.Attempt, a.Start.Epoch, a.Start.Sync.Members)
 	lsn, err := j.r.o.Host.StartEpoch(ctx, a.Start)
+	stop()
 	if err == nil {
 		err = j.r.o.Fence.SetVoter(true)
 	}

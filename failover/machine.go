@@ -23,6 +23,9 @@ const (
 	stageStopWriter  stage = "stop of the writer"
 )
 
+// stagesOfAnySize take longer with more data, so progress restarts their timeouts (R35).
+var stagesOfAnySize = []stage{stageFastForward, stageEpochStart, stageReplay}
+
 // MachineOptions configures a Machine.
 type MachineOptions struct {
 	Node   string   // this node
@@ -302,7 +305,7 @@ func (m *Machine) tickStage(w *pendingStage) bool {
 func stageTimeoutError(s stage) error { return fmt.Errorf("%s: %w", s, ErrTimeout) }
 
 func (m *Machine) onProgressed(ev Progressed) {
-	if m.wait.attempt != ev.Attempt || !slices.Contains([]stage{stageFastForward, stageReplay}, m.wait.stage) {
+	if m.wait.attempt != ev.Attempt || !slices.Contains(stagesOfAnySize, m.wait.stage) {
 		m.ignore(ev, "nothing to extend")
 		return
 	}

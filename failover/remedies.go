@@ -11,7 +11,7 @@ import (
 
 // Remedies returns the ways in which an operator can make a group accept writes again (R30), the
 // safest first. p.Without is the active that accepts none, or "" if there is no active. The result
-// is nil if a node is about to take over automatically.
+// is nil if a node is about to take over automatically, and need not wait for a copy.
 //
 // A remedy that repairs some nodes can reveal a further obstacle, which the next call names. One
 // that contains a command ends with it.
@@ -21,7 +21,13 @@ func Remedies(p TakeoverInput) []string {
 	q, forecast := newTakeoverEval(p), TakeOver(p)
 	repairs := q.repairs()
 	able := q.firstWritable(slices.DeleteFunc(slices.Clone(forecast.Able), q.lacksTimelyMajority))
+	if wait := q.catchUp(active); wait != nil && !q.condition(active).Full {
+		repairs = slices.Insert(repairs, 0, "wait until "+wait.String())
+	}
+	promoting := len(forecast.Heirs) > 0 || q.anyStatus(func(s FailoverStatus) bool { return s.CatchingUp })
 	switch {
+	case active == "" && promoting && forecast.CatchUp != nil:
+		return slices.Concat([]string{"wait until " + forecast.CatchUp.String()}, repairs, q.skipCatchUp(forecast))
 	case active == "" && len(forecast.Heirs) > 0:
 		return nil
 	case q.isNew() && len(repairs) == 0 && !forecast.Meant && q.Unread == "":
@@ -48,9 +54,18 @@ func Remedies(p TakeoverInput) []string {
 	case q.condition(able).Full:
 		return repairs
 	case active == "" && q.paused() && len(TakeOver(p.resumed()).Heirs) > 0:
-		return []string{"replctl resume", q.promoteCommand(able)}
+		return append([]string{"replctl resume"}, q.promotions(able, forecast)...)
 	}
-	return append(repairs, q.promoteCommand(able))
+	return append(repairs, q.promotions(able, forecast)...)
+}
+
+// promotions returns the commands that promote node without data loss. If that would wait for a
+// copy, the operator has the choice.
+func (q *takeoverEval) promotions(node string, o TakeoverForecast) []string {
+	if o.CatchUp = q.catchUp(node); o.CatchUp == nil {
+		return []string{q.promoteCommand(node)}
+	}
+	return append([]string{fmt.Sprintf("to serve once %s: replctl promote %s", o.CatchUp, node)}, q.skipCatchUp(o)...)
 }
 
 // repairs returns the steps that bring nodes back as they were.

@@ -31,6 +31,9 @@ type RunnerOptions struct {
 	// SaveFirstEpoch durably stores what the Host reports as [Answer.FirstEpoch]. Without it, a
 	// first promotion that is interrupted may have to be repeated with Bootstrap.
 	SaveFirstEpoch func(wal.Epoch) error
+	// Heartbeats returns the last heartbeat of each node, including this one. While they show that
+	// a copy advances, a promotion keeps waiting for it. It may be nil.
+	Heartbeats func() map[string]Beat
 }
 
 // EnsureDefaults sets unset fields to their defaults.
@@ -183,6 +186,10 @@ func (r *Runner) Epoch() wal.Epoch {
 	}
 	return r.o.Fence.Epoch()
 }
+
+// CatchingUp reports whether a promotion of this node has been waiting for more than a moment for
+// its own log or a standby's to catch up.
+func (r *Runner) CatchingUp() bool { return r.jobs.catchingUp.Load() }
 
 // Subscribe calls fn for each role change, in order, on the runner's goroutine. fn must not block
 // or call a blocking method of the runner. Call cancel to unsubscribe.

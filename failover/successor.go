@@ -18,8 +18,8 @@ type Ranking struct {
 // Order returns nodes, best first. beatOf returns what is known of each.
 //
 // The first of these criteria that differs decides: hot rather than lagged, free disk space, the
-// active's Service and not drained, a healthy application, a disk that is not slow, not far behind,
-// the preferred zone, higher priority, and name.
+// active's Service and not drained, a healthy application, a disk that is not slow, not being
+// seeded or far behind, the preferred zone, higher priority, and name.
 func (r Ranking) Order(nodes []string, beatOf func(node string) Beat) []string {
 	var all []successor
 	for _, n := range nodes {
@@ -34,6 +34,7 @@ func (r Ranking) Order(nodes []string, beatOf func(node string) Beat) []string {
 type successor struct {
 	Poll
 	drained   bool
+	seeding   bool
 	elsewhere bool // it is outside the preferred zone
 }
 
@@ -41,7 +42,7 @@ type successor struct {
 func (r Ranking) successorOf(p Poll, b Beat) successor {
 	p.Limited = p.Limited || len(b.Service.Lacks(r.Service)) > 0
 	elsewhere := r.PreferZone != "" && p.Zone != r.PreferZone
-	return successor{Poll: p, drained: r.Members.IsDrained(b), elsewhere: elsewhere}
+	return successor{Poll: p, drained: r.Members.IsDrained(b), seeding: b.Condition().Copy.Seeding, elsewhere: elsewhere}
 }
 
 func orderSuccessors(all []successor) (names []string) {
@@ -53,6 +54,7 @@ func orderSuccessors(all []successor) (names []string) {
 	compare := func(x, y successor) int {
 		return cmp.Or(
 			compareFlaws(x, y),
+			falseFirst(x.seeding, y.seeding),
 			falseFirst(farBehind(x), farBehind(y)),
 			falseFirst(x.elsewhere, y.elsewhere),
 			cmp.Compare(y.Priority, x.Priority),

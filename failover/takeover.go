@@ -36,6 +36,8 @@ type FailoverStatus struct {
 
 	// Stopping is set while the node shuts down, or is drained in order to stop.
 	Stopping bool `json:"stopping,omitempty"`
+	// CatchingUp is the result of [Runner.CatchingUp].
+	CatchingUp bool `json:"catching_up,omitempty"`
 
 	Service *Service `json:"service,omitempty"`
 	// The data nodes in its view: it votes for no other.
@@ -85,6 +87,8 @@ type TakeoverForecast struct {
 	Why   []string // why Heirs is empty; each entry has the form "reason; fix"
 	// Refusals has an entry for each of Why.
 	Refusals []Refusal
+	// CatchUp is what the next promotion would wait for, or is waiting for. It may be nil.
+	CatchUp *CatchUp
 
 	// Mismatches describes how the Service of each standby differs from the active's.
 	Mismatches []string
@@ -131,6 +135,7 @@ func TakeOver(p TakeoverInput) TakeoverForecast {
 	logEnd := func(a Answer) wal.LSN { return a.Position.LSN }
 	o.Heirs = q.rank(o.Heirs, logEnd)
 	o.Able = q.rank(o.Able, logEnd)
+	o.CatchUp = q.catchUp(q.nextCandidate(o))
 	return o
 }
 

@@ -78,6 +78,8 @@ type SeedStatus struct {
 	ID    string `json:"id"`
 	Done  int64  `json:"done"`
 	Total int64  `json:"total"`
+	// Checked counts the bytes that a receiver has verified, including the files that it had.
+	Checked int64 `json:"checked,omitempty"`
 }
 
 // ReceiverStatus describes the stream that this node receives.

@@ -140,7 +140,10 @@ func (f *receiverStream) handleManifest(ctx context.Context, b []byte) error {
 	}
 	f.snap, f.manifest, f.endBusy = snapshot.NewReceiver(f.o.FS, f.o.IncomingDir), m, maxprocs.BeginBusy()
 	f.snap.Leave(f.o.SnapshotHeadroom)
-	have, err := f.snap.Begin(m)
+	seed := &SeedStatus{ID: m.ID}
+	f.r.updateStatus(func(s *ReceiverStatus) { s.Seeding = seed })
+	f.snap.OnChecked(func(n int) { f.r.updateStatus(func(*ReceiverStatus) { seed.Checked += int64(n) }) })
+	have, err := f.snap.BeginContext(ctx, m)
 	if err != nil {
 		return fmt.Errorf("begin snapshot %s: %w", m.ID, err)
 	}
@@ -153,7 +156,7 @@ func (f *receiverStream) handleManifest(ctx context.Context, b []byte) error {
 			total += x.Size
 		}
 	}
-	f.r.updateStatus(func(s *ReceiverStatus) { s.Seeding = &SeedStatus{ID: m.ID, Total: total} })
+	f.r.updateStatus(func(*ReceiverStatus) { seed.Total = total })
 	f.o.Logger.Info("receiving a snapshot", "snapshot", m.ID, "position", m.Position.String(),
 		"files", len(w.Files), "of", len(m.Files), "bytes", total)
 	if err := f.out.send(msgWant, w); err != nil {

@@ -54,9 +54,10 @@ func hashFile(ctx context.Context, fs vfs.FS, path string, step func(n int)) (si
 	}
 }
 
-// checkFile verifies the size and hash of a file against its manifest entry.
-func checkFile(ctx context.Context, fs vfs.FS, dir string, want File) error {
-	size, hash, err := hashFile(ctx, fs, fs.PathJoin(dir, want.Name), nil)
+// checkFile verifies the size and hash of a file against its manifest entry. step is as in
+// [hashFile].
+func checkFile(ctx context.Context, fs vfs.FS, dir string, want File, step func(n int)) error {
+	size, hash, err := hashFile(ctx, fs, fs.PathJoin(dir, want.Name), step)
 	switch {
 	case isNotExist(err):
 		return fmt.Errorf("%w: file %s is missing", ErrIncomplete, want.Name)
@@ -81,7 +82,7 @@ func Check(fs vfs.FS, dir string, m Manifest) error {
 	}
 	errs := unknownFiles(fs, dir, m)
 	for _, f := range m.Files {
-		if err := checkFile(context.Background(), fs, dir, f); err != nil {
+		if err := checkFile(context.Background(), fs, dir, f, nil); err != nil {
 			errs = append(errs, err)
 		}
 	}

@@ -44,7 +44,7 @@ func (h *PinnedCheckpoint) Dir() string { return h.e.dir }
 // context's error.
 func (h *PinnedCheckpoint) Check(ctx context.Context) error {
 	for _, f := range h.m.Files {
-		if err := checkFile(ctx, h.ring.o.FS, h.e.dir, f); err != nil {
+		if err := checkFile(ctx, h.ring.o.FS, h.e.dir, f, nil); err != nil {
 			return fmt.Errorf("check checkpoint %s: %w", h.m.ID, err)
 		}
 	}

@@ -31,12 +31,18 @@ type Receiver struct {
 	leave   int64            // see Leave
 	missing map[string]int64 // sizes of the files that have not been opened yet
 	pending int64            // their sum
+
+	checked func(n int) // see OnChecked; may be nil
 }
 
 // NewReceiver returns a Receiver that has exclusive use of dir and creates it when needed.
 func NewReceiver(fs vfs.FS, dir string) *Receiver {
 	return &Receiver{fs: fs, dir: dir}
 }
+
+// OnChecked makes the Receiver call step with the size of each read by which it verifies a file,
+// also from another goroutine. Call it before Begin.
+func (r *Receiver) OnChecked(step func(n int)) { r.checked = step }
 
 // Wait blocks until all closed files are synced and verified, and returns the first error. Nothing
 // else may use the directory until then.
@@ -61,6 +67,11 @@ func (r *Receiver) Stop() {
 // already complete and match the manifest, and removes everything else from the directory. It
 // returns ErrNoSpace, and removes the directory, if the other files do not fit on the disk.
 func (r *Receiver) Begin(m Manifest) (have map[string]int64, err error) {
+	return r.BeginContext(context.Background(), m)
+}
+
+// BeginContext is like Begin, but stops checking the existing files when ctx is done.
+func (r *Receiver) BeginContext(ctx context.Context, m Manifest) (have map[string]int64, err error) {
 	if err := m.validate(); err != nil {
 		return nil, err
 	}
@@ -81,7 +92,10 @@ func (r *Receiver) Begin(m Manifest) (have map[string]int64, err error) {
 	for _, name := range names {
 		f, err := m.file(name)
 		if err == nil {
-			err = checkFile(context.Background(), r.fs, r.dir, f)
+			err = checkFile(ctx, r.fs, r.dir, f, r.checked)
+		}
+		if ctx.Err() != nil { // the file may be good, and the next transfer can use it
+			return nil, fmt.Errorf("begin snapshot %s: %w", m.ID, ctx.Err())
 		}
 		if err == nil {
 			have[name] = f.Size
@@ -217,7 +231,7 @@ func (w *fileWriter) Close() error {
 	}
 	w.err = fmt.Errorf("snapshot file %s: %w", w.want.Name, ErrClosed)
 	if w.r.syncer == nil {
-		w.r.syncer = newFileSyncer(w.r.fs, w.r.dir)
+		w.r.syncer = newFileSyncer(w.r.fs, w.r.dir, w.r.checked)
 	}
 	w.r.syncer.files <- partFile{f, w.want}
 	return nil

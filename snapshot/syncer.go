@@ -19,6 +19,8 @@ type fileSyncer struct {
 	done   chan struct{}
 	quit   atomic.Bool           // skip the remaining files
 	failed atomic.Pointer[error] // the first error
+
+	checked func(n int) // see Receiver.OnChecked
 }
 
 // maxUnsyncedFiles limits the queue of files to sync, and thus how many must be resent after an
@@ -31,8 +33,8 @@ type partFile struct {
 	want File
 }
 
-func newFileSyncer(fs vfs.FS, dir string) *fileSyncer {
-	k := &fileSyncer{fs: fs, dir: dir, files: make(chan partFile, maxUnsyncedFiles), done: make(chan struct{})}
+func newFileSyncer(fs vfs.FS, dir string, checked func(n int)) *fileSyncer {
+	k := &fileSyncer{fs: fs, dir: dir, checked: checked, files: make(chan partFile, maxUnsyncedFiles), done: make(chan struct{})}
 	go k.run()
 	return k
 }
@@ -72,7 +74,7 @@ func (k *fileSyncer) finalize(f partFile) error {
 	part.Name += partSuffix
 	err := errors.Join(f.Sync(), f.Close())
 	if err == nil {
-		err = checkFile(context.Background(), k.fs, k.dir, part)
+		err = checkFile(context.Background(), k.fs, k.dir, part, k.checked)
 	}
 	if err != nil {
 		return errors.Join(err, k.fs.Remove(k.fs.PathJoin(k.dir, part.Name)))

@@ -216,7 +216,11 @@ func remediesFor(group string, remedies []string) (named []string) {
 func takeOverText(w io.Writer, st admin.ClusterStatus) {
 	t := st.TakeOver
 	if t != nil && st.Active != "" && len(t.Successors) > 0 {
-		fmt.Fprintf(w, "would take over automatically: %s\n", strings.Join(t.Successors, " or "))
+		successors := strings.Join(t.Successors, " or ")
+		if len(t.Awaits) > 0 {
+			successors = fmt.Sprintf("%s, once %s has caught up", t.Successors[0], strings.Join(t.Awaits, " or "))
+		}
+		fmt.Fprintf(w, "would take over automatically: %s\n", successors)
 	}
 	if who := st.AtRisk.Promotable; len(who) > 0 {
 		fmt.Fprintf(w, "can be promoted without data loss: %s\n", strings.Join(who, ", "))

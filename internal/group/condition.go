@@ -9,6 +9,7 @@ import (
 	"repld/internal/group/election"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
+	"repld/replicate"
 	"repld/wal"
 )
 
@@ -24,6 +25,7 @@ func (sv *surveyor) condition(st failover.State) failover.Condition {
 		Wrong:      sv.state.Wrong(),
 		Held:       sv.hold.Info() != nil,
 		Lagged:     sv.o.Mode == settings.ModeLagged,
+		Copy:       sv.copyProgress(),
 		Full:       sv.seq.DiskFull(),
 		LowSpace:   sv.store.DiskLow(),
 		Exiting:    sv.self.exiting.Load(),
@@ -34,6 +36,19 @@ func (sv *surveyor) condition(st failover.State) failover.Condition {
 	}
 	c.KeepsDelay = c.Lagged && st.Epoch() > 0 && sv.self.stoppedEpoch.Load() == uint64(st.Epoch())
 	return sv.peerPositions.Disk.Describe(c)
+}
+
+// copyProgress describes this node's part in the transfer of a snapshot. A transfer that was
+// interrupted counts until the next stream shows whether the snapshot is still needed.
+func (sv *surveyor) copyProgress() failover.CopyProgress {
+	r := sv.receiver.Status()
+	seed := admin.ValueOrZero(r.Seeding)
+	return failover.CopyProgress{
+		Seeding:  r.State == replicate.StateSnapshot && !sv.self.Active(),
+		Received: seed.Done,
+		Total:    seed.Total,
+		Work:     seed.Done + seed.Checked + sv.store.SnapshotWork(),
+	}
 }
 
 // DiskHealthTask returns the task that observes the disk of a node. A witness has no log.

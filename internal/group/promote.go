@@ -118,7 +118,9 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 		return admin.PromoteResult{}, err
 	}
 	if !p.self.Active() || p.req.Sync != nil {
-		p.lost, p.noLease = p.quorum.confirmLoss(ctx), p.majority.confirmLeaseLoss(ctx)
+		if p.lost = p.quorum.confirmLoss(ctx); p.lost == nil {
+			p.noLease = p.majority.confirmLeaseLoss(ctx)
+		}
 	}
 	if p.lost == nil && !p.req.Plan {
 		if err := p.ConfirmActive(ctx); err != nil {
@@ -130,6 +132,7 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 		return r, err
 	}
 	if p.lost = p.quorum.confirmLoss(ctx); p.lost != nil { // lost after the first check
+		p.noLease = nil
 		return p.planAndExecute(ctx)
 	}
 	if errors.Is(err, failover.ErrTimeout) {
@@ -212,6 +215,12 @@ func (p *promotion) runHook(ctx context.Context) error {
 
 // startEpoch has the role state machine promote this node, and adds what the earlier steps know.
 func (p *promotion) startEpoch(ctx context.Context) (admin.PromoteResult, error) {
+	if p.req.Sync != nil && p.runner.CatchingUp() {
+		// The running promotion may wait for hours for a standby that this one does not need.
+		if err := p.runner.Demote(ctx, "an operator promotes it with --sync"); err != nil {
+			return p.result, err
+		}
+	}
 	shippedTo := p.log.End().LSN
 	r, err := p.takeOver(ctx, p.plan.Options, p.emit)
 	r.ArchivedTo = p.archivedTo

@@ -47,6 +47,9 @@ func (pr *promoter) takeOver(ctx context.Context, opts failover.PromoteOptions, 
 	if errors.Is(err, failover.ErrClosed) {
 		err = fmt.Errorf("node %s stopped during its promotion: %w", pr.o.Name, err)
 	}
+	if errors.Is(err, failover.ErrBusy) && pr.runner.CatchingUp() {
+		err = fmt.Errorf("%w, and waits for a copy to catch up; replctl status shows its progress, and how to serve sooner", err)
+	}
 	if epoch := pr.fence.Epoch(); err != nil && epoch > previous {
 		const granted = "epoch %d was granted, so the nodes that accepted it " +
 			"follow no earlier active"

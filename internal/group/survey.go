@@ -44,6 +44,7 @@ type surveyor struct {
 	commit        *writes.CommitTracker
 	peers         *peers.Client
 	witnesses     *peers.Client
+	receiver      *replicate.Receiver
 	fence         *failover.Fence
 	ledger        *standbylease.Ledger
 	token         failover.Store
@@ -111,6 +112,7 @@ func (sv *surveyor) takeoverStatus() failover.FailoverStatus {
 		Stopping:  sv.o.Stopping != nil && sv.o.Stopping(),
 	}
 	s.Nodes, s.Witnesses = sv.o.NodesByRole()
+	s.CatchingUp = sv.runner.CatchingUp()
 	if sv.o.Failover.AllowsLoss() && sv.self.RemoteEpochHolder() != "" {
 		if loss, ok := sv.autoPromoter.checkMaxLoss(failover.Plan{Target: sv.log.Durable()}); ok {
 			s.Consents = loss

@@ -155,6 +155,10 @@ func AddTakeoverForecast(c *admin.ClusterStatus, p failover.TakeoverInput) failo
 	if c.Active != "" && o.Stuck() {
 		c.RaiseAlarm("no-take-over", noSuccessorMessage(c.Active, o))
 	}
+	if o.CatchUp != nil && !o.Stuck() {
+		c.TakeOver.Awaits = o.CatchUp.Nodes
+		c.RaiseAlarm("failover-waits", catchUpMessage(c.Active, *o.CatchUp))
+	}
 	return o
 }
 
@@ -182,6 +186,15 @@ func withRestore(remedies []string, p failover.TakeoverInput) []string {
 func refusesWrites(c admin.ClusterStatus, p failover.TakeoverInput) bool {
 	cannotServe := slices.ContainsFunc(c.Nodes, func(n admin.NodeStatus) bool { return n.Node == c.Active && n.NotServing != "" })
 	return c.LacksActive() || (cannotServe && len(c.Nodes) > 1) || p.Stands[c.Active].Full
+}
+
+// catchUpMessage returns the message that explains what a failover from active would wait for, or,
+// if active is "", what the next active waits for.
+func catchUpMessage(active string, wait failover.CatchUp) string {
+	if active == "" {
+		return "the next active can serve only once " + wait.String()
+	}
+	return fmt.Sprintf("if %s failed now, no node would serve until %s; stop no node until then", active, wait)
 }
 
 // noSuccessorMessage returns the message that explains why no node would take over from active.

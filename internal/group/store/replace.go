@@ -86,7 +86,7 @@ func (s *Store) resetSnapshots() {
 	s.snapshots.m = snapshot.NewManager(snapshot.ManagerOptions{
 		FS: s.o.FS, Dir: s.Path(datadir.Checkpoints), Cluster: s.o.Cluster, Group: s.o.Group,
 		Source: markingCheckpointer{checkpointer{s.State}}, Ring: s.Ring,
-		OnProgress: func(snapshot.Progress) { s.hashSteps.Add(1) },
+		OnProgress: s.onSnapshotHashed,
 		LogStart:   func() wal.LSN { return s.Log.Start().LSN }, Logger: s.o.Logger,
 	})
 }
@@ -131,6 +131,15 @@ func (s *Store) Snapshot(ctx context.Context) (*snapshot.Snapshot, error) {
 
 // HashSteps returns a counter that grows while a snapshot is being made.
 func (s *Store) HashSteps() int64 { return s.hashSteps.Load() }
+
+func (s *Store) onSnapshotHashed(p snapshot.Progress) {
+	s.hashSteps.Add(1)
+	s.hashedBytes.Store(p.Done)
+}
+
+// SnapshotWork returns a number that rises while this node hashes a snapshot for another node, or
+// removes the state that a received one replaces. It falls when the hashing starts over.
+func (s *Store) SnapshotWork() int64 { return s.hashedBytes.Load() + s.State.removedFiles.Load() }
 
 // AcquireID implements replicate.SnapshotSource. It does not reuse a snapshot from before the state
 // was marked as wrong, or before that mark was removed. Except to resume a transfer, it does not

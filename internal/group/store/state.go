@@ -39,7 +39,8 @@ type State struct {
 	users   *striped.Refs            // refuses new ones while the store is closed or being closed
 	wrong   atomic.Bool              // see wrongFile
 
-	incomplete atomic.Bool // incompleteMarker exists
+	incomplete   atomic.Bool  // incompleteMarker exists
+	removedFiles atomic.Int64 // of states that were replaced
 
 	mu struct {
 		sync.Mutex
@@ -163,13 +164,27 @@ func (s *State) install(incoming string, prepare func(wal.Position) error) error
 	if err := prepare(at); err != nil {
 		return err
 	}
-	if err := fs.RemoveAll(s.options.Dir); err != nil {
+	if err := s.removeFiles(); err != nil {
 		return fmt.Errorf("remove old state: %w", err)
 	}
 	if err := durable.Rename(fs, incoming, s.options.Dir); err != nil {
 		return fmt.Errorf("install snapshot: %w", err)
 	}
 	return nil
+}
+
+// removeFiles removes the directory of the closed store. It counts each file, because a promotion
+// may be waiting for the removal of a large state, and needs to see that it advances (R35).
+func (s *State) removeFiles() error {
+	fs, dir := s.options.FS, s.options.Dir
+	names, _ := fs.List(dir) // the last call reports any error but a missing directory
+	for _, name := range names {
+		if err := fs.RemoveAll(fs.PathJoin(dir, name)); err != nil {
+			return err
+		}
+		s.removedFiles.Add(1)
+	}
+	return fs.RemoveAll(dir)
 }
 
 // open opens the store, or creates an empty one. It deletes the tables that the MANIFEST lacks.

@@ -76,6 +76,9 @@ type TakeoverForecast struct {
 	Why        []string `json:"why,omitempty"`   // why no node would take over, and how to fix it
 	// Refusals has an entry for each of Why, unless the node runs an older release.
 	Refusals []Refusal `json:"refusals,omitempty"`
+	// Awaits lists nodes that are far behind, if the next active can serve only once one of them
+	// has caught up.
+	Awaits []string `json:"awaits,omitempty"`
 
 	// Mismatches describes nodes that differ in client port, TLS, password, users or archive.
 	Mismatches []string `json:"mismatches,omitempty"`
@@ -141,8 +144,8 @@ type NodeStatus struct {
 	LogWriteRate int64 `json:"log_write_rate,omitempty"`
 	BulkRate     int64 `json:"bulk_rate,omitempty"`
 	// Number of quarantined suffixes in diverged/.
-	Diverged int         `json:"diverged,omitempty"`
-	Token    *TokenVoter `json:"token,omitempty"` // voter state, if the token store is raft
+	Diverged int         `json:"diverged,omitempty"` // quarantined ranges that may have acknowledged writes
+	Token    *TokenVoter `json:"token,omitempty"`    // voter state, if the token store is raft
 	// SalvageLog is set while the node keeps log for those suffixes.
 	SalvageLog *SalvageLog `json:"salvage_log,omitempty"`
 	// Eligibility is nil on a witness, and before release 0.5.0.

@@ -408,6 +408,9 @@ func (e *diagnosis) checkTakeOver() {
 		e.addWithReasons("take-over", fmt.Sprintf("if %s failed now, no node would take over", e.st.Active), t.Why)
 	case !t.Enabled && len(e.st.AtRisk.Promotable) == 0:
 		e.addWithReasons("take-over", fmt.Sprintf("if %s failed now, no node could be promoted without data loss", e.st.Active), t.Why)
+	case len(t.Awaits) > 0:
+		e.addFinding("", "failover-waits", "wait, and stop no node meanwhile; replctl status shows the progress",
+			"if %s failed now, no node would serve until %s has caught up", e.st.Active, strings.Join(t.Awaits, " or "))
 	}
 	for _, mismatch := range admin.ValueOrZero(t).Mismatches {
 		if strings.Contains(mismatch, " differ in these settings: ") &&

@@ -20,6 +20,7 @@ const (
 	Closed                  // a reshard has closed the group to clients
 	OneCopy                 // the group has several nodes, but only the active gets new writes
 	NoSuccessor             // no node would replace the active without the risk of losing writes
+	SlowFailover            // a failover would wait until a standby has been seeded
 	NodeDown                // or it answers, but the active does not reach it
 	Paused                  // automatic failover
 	Alarmed
@@ -39,7 +40,10 @@ func Judge(s admin.ClusterStatus) Verdict {
 	active := activeOf(s)
 	cutOff := cutOffStandby(s)
 	unheard := admin.ValueOrZero(active.Failover).Suspects
+	awaited := strings.Join(admin.ValueOrZero(s.TakeOver).Awaits, " or ")
 	switch {
+	case s.LacksActive() && awaited != "":
+		return Verdict{NoActive, "the failover waits until " + awaited + " has caught up: writes are refused"}
 	case s.LacksActive():
 		return Verdict{NoActive, DescribeMissingActive(s)}
 	case s.Active == "" && hasAlarm(s):
@@ -58,6 +62,8 @@ func Judge(s admin.ClusterStatus) Verdict {
 		return Verdict{NoSuccessor, but + "no node would take over if " + s.Active + " failed"}
 	case lacksPromotable(s):
 		return Verdict{NoSuccessor, but + "replacing " + s.Active + " could lose writes"}
+	case awaited != "":
+		return Verdict{SlowFailover, but + "a failover would wait until " + awaited + " has caught up"}
 	case len(silent) == 1:
 		return Verdict{NodeDown, but + "node " + silent[0] + " does not answer"}
 	case len(silent) > 1:

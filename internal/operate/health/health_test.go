@@ -38,6 +38,7 @@ func unlinked(s *admin.ClusterStatus) {
 }
 func blocked(s *admin.ClusterStatus)  { s.TakeOver = &admin.TakeoverForecast{Enabled: true} }
 func manual(s *admin.ClusterStatus)   { s.TakeOver = &admin.TakeoverForecast{} }
+func awaitsB(s *admin.ClusterStatus)  { s.TakeOver.Awaits = []string{"b"} }
 func lossy(s *admin.ClusterStatus)    { s.AtRisk.Promotable = nil }
 func degraded(s *admin.ClusterStatus) { s.Nodes[0].Degraded = freeText }
 func alarmed(s *admin.ClusterStatus)  { s.RaiseAlarm("clocks-differ", freeText) }
@@ -88,6 +89,8 @@ func TestVerdictNamesTheCondition(t *testing.T) {
 		"asynchronous standby down": {[]change{asynchronous, unlinked}, oneCopy},
 		"asynchronous standby":      {[]change{asynchronous, lossy}, "serving, but replacing a could lose writes"},
 		"one of two standbys left":  {[]change{degraded}, "serving, but an alarm needs attention"},
+		"a standby is being seeded": {[]change{awaitsB, alarmed}, "serving, but a failover would wait until b has caught up"},
+		"the failover waits for it": {[]change{awaitsB, noActive}, "the failover waits until b has caught up: writes are refused"},
 		"only the active reaches b": {[]change{silent(1)}, "serving, but node b does not answer"},
 		"only a does not reach c":   {[]change{withCutOffStandby}, "serving, but node c does not replicate from a"},
 		"only a does not reach w":   {[]change{suspectsWitness}, "serving, but a receives no heartbeats from w"},
@@ -108,8 +111,8 @@ func TestWorstFaultDecides(t *testing.T) {
 		apply change
 	}{
 		{NoActive, noActive}, {CannotServe, noLease}, {RefusesWrites, diskFull(0)}, {Closed, closed},
-		{OneCopy, unlinked}, {NoSuccessor, blocked}, {NoSuccessor, lossy}, {NodeDown, silent(2)},
-		{Paused, paused}, {Alarmed, alarmed}, {Alarmed, degraded},
+		{OneCopy, unlinked}, {NoSuccessor, blocked}, {NoSuccessor, lossy}, {SlowFailover, awaitsB},
+		{NodeDown, silent(2)}, {Paused, paused}, {Alarmed, alarmed}, {Alarmed, degraded},
 	}
 	for subset := range 1 << len(faults) {
 		s, want := groupWith(), Healthy

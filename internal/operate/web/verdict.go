@@ -43,7 +43,7 @@ func levelOf(c health.Condition) HealthLevel {
 	switch c {
 	case health.Healthy, health.Alarmed:
 		return OK
-	case health.Closed, health.NodeDown, health.Paused:
+	case health.Closed, health.SlowFailover, health.NodeDown, health.Paused:
 		return Warn
 	default:
 		return Bad
