@@ -445,7 +445,9 @@ func (v *Voter) ackWithoutSupport() heartbeat.Ack {
 // it does not (R16).
 func (v *Voter) refusalReason(b failover.Beat) string {
 	m := v.o.Members
-	if !m.mayVote(v.o.Detector.Automatic) {
+	// A paused sender does not poll, and needs this node only as a member of its sync set. Beside a
+	// dead voter, a new data directory never gets its vote, and would keep that active from serving.
+	if !m.mayVote(v.o.Detector.Automatic && !b.Paused.On) {
 		return "its data directory is new, and too few other nodes know it yet"
 	}
 	if own := m.Get(); b.Members != nil && own.Newer(b.Members) {
