@@ -41,10 +41,12 @@ var pairUpgradeRunbooks = []runbook{
 	}},
 	{"no-choice", in("upgrade.md", "Rolling upgrade", "Two data nodes"), func(s *site) {
 		u := beginPairUpgrade(s)
-		restart := u.restartUpToLast("w")
-		u.expectBothWays(u.b.until("replctl status", "(?s)no node would take over.*")[0])
+		restart := u.restartStandby()
+		u.expectBothWays(u.b.until("replctl status", `.*\[no-take-over\]`)[0])
+		u.enter(u.b, u.guide.next())
+		u.enter(s.host("w"), restart)
 		drain, restart, _ := strings.Cut(restart, " && ")
-		u.expectBothWays(u.a.expect(drain, 5))
+		u.expectBothWays(u.a.expect(drain+" --timeout 3s", 5))
 		u.writeShrink()
 		u.enter(u.a, restart)
 		u.enter(u.b, restart)
@@ -175,15 +177,11 @@ func (u *pairUpgrade) convertWitness() {
 	u.enter(u.a, update)
 }
 
-// restartUpToLast types the steps from 2 on, except the restart of a, whose line it returns.
-func (u *pairUpgrade) restartUpToLast(third string) (restart string) {
+// restartStandby types the steps 2 and 3, and returns the line of the latter.
+func (u *pairUpgrade) restartStandby() (restart string) {
 	u.enter(u.a, u.guide.next())
 	restart = u.guide.next()
 	u.enter(u.b, restart)
-	u.enter(u.b, u.guide.next())
-	if third == "w" { // c has begun with the new release
-		u.enter(u.host(third), restart)
-	}
 	return restart
 }
 
@@ -192,7 +190,12 @@ func (u *pairUpgrade) finish(third string) {
 	for _, h := range u.hosts {
 		h.do(u.checkConfig)
 	}
-	u.enter(u.a, u.restartUpToLast(third))
+	restart := u.restartStandby()
+	u.enter(u.b, u.guide.next())
+	if third == "w" { // c has begun with the new release
+		u.enter(u.host(third), restart)
+	}
+	u.enter(u.a, restart)
 	u.b.untilOK("replctl status") // no alarm lasts
 	// doctor also judges the test's machine.
 	out := u.b.expect(u.guide.says("replctl doctor"), 0, 3)
