@@ -271,6 +271,11 @@ func (l Lineage) equal(o Lineage) bool {
 	return l.Number == o.Number && l.Present == o.Present && l.Votes == o.Votes && slices.Equal(l.Replaced, o.Replaced)
 }
 
+// Has reports whether incarnation has the name, or had it earlier.
+func (l Lineage) Has(incarnation string) bool {
+	return l.Present == incarnation || slices.Contains(l.Replaced, incarnation)
+}
+
 // MayVote reports whether incarnation is allowed to vote.
 func (l Lineage) MayVote(incarnation string) bool {
 	return l.Number == 0 || l.Present == incarnation && (l.Number == 1 || l.Votes)

@@ -39,3 +39,21 @@ func TestRebuiltNodeAdmitsRebuiltWitness(t *testing.T) {
 		}
 	}
 }
+
+// R16: after a restore without b and c, both return empty. b is added first, and tells c that it is
+// no member. That ends only the data directory that was removed.
+func TestRemovalConcernsOneIncarnation(t *testing.T) {
+	for removed, want := range map[string]bool{"": false, "c1": false, "c2": true} {
+		stopped := false
+		c, err := OpenMembers(vfs.NewMem(), "/", "c", "c2", slog.New(slog.DiscardHandler), func(error) { stopped = true })
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.MergeHeartbeat(failover.Beat{Node: "b", Members: &failover.Members{
+			Epoch: 1003, Change: 2, Left: []string{"c"}, Incarnations: map[string]failover.Lineage{"c": {Present: removed}},
+		}})
+		if stopped != want || c.Get().IsOut("c") != want {
+			t.Errorf("after the removal of %q: stopped = %t, want %t", removed, stopped, want)
+		}
+	}
+}
