@@ -46,7 +46,10 @@ var pairUpgradeRunbooks = []runbook{
 		u.enter(u.b, u.guide.next())
 		u.enter(s.host("w"), restart)
 		drain, restart, _ := strings.Cut(restart, " && ")
-		u.expectBothWays(u.a.expect(drain+" --timeout 3s", 5))
+		drain += " --timeout 3s"
+		u.a.until(drain, "stopped waiting: .*add a data node.*sync.policy: shrink") // in the words of its release
+		u.enter(u.a, restart)
+		u.expectBothWays(u.a.until(drain, "stopped waiting: .*could not commit.*")[0])
 		u.writeShrink()
 		u.enter(u.a, restart)
 		u.enter(u.b, restart)
@@ -83,6 +86,7 @@ func beginPairUpgrade(s *site) *pairUpgrade {
 	s.host("a").do("replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness --archive file:///backup/repld")
 	for _, name := range []string{"a", "b", "w"} {
 		s.host(name).install(name)
+		s.host(name).configure("failover: {lease: 4s}") // status must not fail because the machine is busy
 	}
 	u := &pairUpgrade{site: s, guide: s.section("Rolling upgrade")}
 	u.a, u.b = s.startInitialized("abw")
