@@ -167,7 +167,11 @@ func (q *takeoverEval) nextCandidate(o TakeoverForecast) string {
 // skipCatchUp returns the promotion that serves without waiting for o.CatchUp, if a node that is
 // not behind can be promoted. Only an operator may choose it, because it gives up a copy (R41).
 func (q *takeoverEval) skipCatchUp(o TakeoverForecast) []string {
-	node := q.firstWritable(without(o.Able, o.CatchUp.Nodes))
+	able := o.Able
+	if candidate := q.nextCandidate(o); q.Shared && q.Stands[candidate].CatchingUp {
+		able = append([]string{candidate}, able...) // even if it is held for a rollback
+	}
+	node := q.firstWritable(without(able, o.CatchUp.Nodes))
 	if node == "" {
 		return nil
 	}

@@ -37,7 +37,8 @@ that runs the node (999 in the image). Open TCP port %[3]d between the nodes. Th
   REPLD_CONFIG=%[2]s/%[4]s repld redis-server ...   # each standby, in an empty directory
 %[7]s
 Give a standby the arguments and the password of %[5]s. Last, restart %[5]s with that variable too, and
-run replctl wait --nodes there.
+run replctl wait --nodes there. Clients wait until a standby has its copy. With much data, first run
+replctl promote %[5]s --sync 0, so that %[5]s serves alone meanwhile.
 
 Each node has a status page at http://127.0.0.1:%[6]d/.
 `, c.Dir, c.Paths().Config, c.Port, setup.ConfigFile, first, c.AdminPort(), witness)

@@ -114,6 +114,9 @@ func (pr *promoter) Promote(ctx context.Context, req admin.PromoteRequest, emit 
 }
 
 func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
+	if p.hurries() && p.token.Shared() {
+		return p.lowerSyncOfCandidate(ctx)
+	}
 	if err := p.holdForTarget(); err != nil {
 		return admin.PromoteResult{}, err
 	}
@@ -215,8 +218,10 @@ func (p *promotion) runHook(ctx context.Context) error {
 
 // startEpoch has the role state machine promote this node, and adds what the earlier steps know.
 func (p *promotion) startEpoch(ctx context.Context) (admin.PromoteResult, error) {
-	if p.req.Sync != nil && p.runner.CatchingUp() {
-		// The running promotion may wait for hours for a standby that this one does not need.
+	if p.target != nil { // the caller may leave during a long wait, and the hold must still be released
+		ctx = context.WithoutCancel(ctx)
+	}
+	if p.hurries() { // without a shared token, only a new grant can tell the standbys of a lower k
 		if err := p.runner.Demote(ctx, "an operator promotes it with --sync"); err != nil {
 			return p.result, err
 		}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -29,15 +30,15 @@ type seededTrio struct {
 
 // newSeededTrio stops a standby until the log has passed it, and starts it again on the disk that
 // replace returns. It returns once that node receives its snapshot. Only the others have the key
-// "acked".
+// "acked". Without automatic failover, each node has its own token.
 func newSeededTrio(t *testing.T, automatic bool, replace func(vfs.FS) vfs.FS) seededTrio {
 	t.Helper()
 	c := seededTrio{cluster: newCluster(t, 1, func(name string, o *Options) {
-		onRaft(o)
 		useDefaultHeartbeats(o)
 		withSmallLog(seedLogBudget)(name, o)
 		o.Limits.BulkRate, o.WAL.TrimEvery = slowSeedRate, 500*time.Millisecond
 		if automatic {
+			onRaft(o)
 			useElections(o, 5*time.Second)
 		}
 	}, "a", "b", "c")}
@@ -144,11 +145,17 @@ func testFailoverWaitsForSeeding(t *testing.T) {
 }
 
 // R30, R41: the promotion that the status prints ends the wait, and the second copy returns later.
-func TestOperatorEndsWaitForSeeding(t *testing.T) { bubble.Test(t, testOperatorEndsWaitForSeeding) }
-func testOperatorEndsWaitForSeeding(t *testing.T) {
-	c := newSeededTrio(t, true, sameDisk)
+func TestOperatorEndsWaitForSeeding(t *testing.T) {
+	bubble.Run(t, "after an election", func(t *testing.T) { testOperatorEndsWaitForSeeding(t, true) })
+	bubble.Run(t, "with a token on each node", func(t *testing.T) { testOperatorEndsWaitForSeeding(t, false) })
+}
+func testOperatorEndsWaitForSeeding(t *testing.T, automatic bool) {
+	c := newSeededTrio(t, automatic, sameDisk)
 	c.loseActive()
 	m := c.nodes[c.current]
+	if !automatic {
+		go func() { _, _ = m.group.Runner.Promote(t.Context(), failover.PromoteOptions{Reason: "test"}, nil) }() // it is ended below
+	}
 	c.awaitStatus(func(admin.ClusterStatus) bool { return m.group.Runner.CatchingUp() })
 	c.awaitRemedy("replctl promote " + c.current + " --sync 0")
 	began := time.Now()
@@ -269,4 +276,40 @@ func (m *testNode) flushUntilTrimmed(lsn wal.LSN) {
 		}
 		return nil
 	})
+}
+
+// R30, R41: a rollback waits until a standby has been rebuilt. It completes without its caller, and
+// the promotion that the status prints ends the wait.
+func TestOperatorEndsWaitOfRollback(t *testing.T) { bubble.Test(t, testOperatorEndsWaitOfRollback) }
+func testOperatorEndsWaitOfRollback(t *testing.T) {
+	c := seededTrio{current: "c", cluster: newCluster(t, 1, func(name string, o *Options) {
+		onRaft(o)
+		useDefaultHeartbeats(o)
+		o.Limits.BulkRate = slowSeedRate
+	}, "a", "b", "c")}
+	c.start()
+	c.promote("a")
+	a, m := c.nodes["a"], c.nodes["c"]
+	a.fill(1 << 20)
+	a.mustSet("kept")
+	c.waitSettled("a")
+	requireNoError(t, m.group.Hold.Begin("test"))
+	rollback := admin.PromoteRequest{ToLSN: a.logEnd().LSN, AcceptCut: true}
+	a.mustSet("mistake")
+	c.waitSettled("a")
+
+	ctx, leave := context.WithCancel(t.Context())
+	go func() { _, _ = m.Promote(ctx, rollback) }() // its caller leaves
+	c.awaitRemedy("replctl promote c --sync 0")
+	leave()
+	rollback.Sync = new(0)
+	if _, err := m.promote(rollback); err == nil || !strings.Contains(err.Error(), "run replctl promote c --sync 0") {
+		t.Fatalf("a second rollback: %v", err)
+	}
+	_, err := m.promote(admin.PromoteRequest{Sync: new(0)})
+	requireNoError(t, err)
+	m.mustSet("at once")
+	if m.get("kept") == "" || m.get("mistake") != "" || m.group.Self.IsOnHold() {
+		t.Errorf("the rollback is incomplete: %s", c)
+	}
 }
