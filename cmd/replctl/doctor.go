@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"repld/internal/inspect"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 	"repld/internal/operate/doctor"
@@ -108,7 +109,7 @@ const connectTimeout = 3 * time.Second
 
 // diagnoseOffline runs the checks that are possible while the local node is not running.
 func (a *app) diagnoseOffline(ctx context.Context) (diagnosis, error) {
-	c, err := config.Load(config.LoadOptions{File: a.config, Strict: true})
+	c, err := config.Load(config.LoadOptions{File: a.config, Strict: true, Members: inspect.ReadMembers})
 	if c == nil {
 		return diagnosis{}, err
 	}

@@ -177,7 +177,8 @@ func (a *app) initJoiningNode(cluster, dir, node string) error {
 	}
 	paths := added.Cluster.Paths()
 	units, flags := paths.Unit, "--addr "+net.JoinHostPort(n.Host, strconv.Itoa(added.Cluster.Port))
-	role := map[bool]string{false: "data node", true: "witness"}[n.Witness] // OLD passes its role on
+	// OLD passes its role on.
+	role := map[bool]string{false: "data node", true: "witness"}[n.Witness]
 	replace := fmt.Sprintf("  # or, in place of a %s: replctl node replace OLD %s %s\n", role, n.Name, flags)
 	if n.Witness {
 		flags += " --witness"

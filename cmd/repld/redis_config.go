@@ -15,6 +15,7 @@ import (
 	"repld/internal/base/bytesize"
 	"repld/internal/base/datadir"
 	"repld/internal/base/textfile"
+	"repld/internal/inspect"
 	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
 	"repld/internal/redis/redisconf"
@@ -157,7 +158,7 @@ func volumeBytes(d redisdir.Dir) int64 {
 }
 
 func (a *redisCommand) loadTranslated(r *redisconf.Config) (*config.Config, error) {
-	o := config.LoadOptions{File: a.file, Password: config.Secret(r.Password), Sizes: a.sizes}
+	o := config.LoadOptions{File: a.file, Password: config.Secret(r.Password), Sizes: a.sizes, Members: inspect.ReadMembers}
 	for key, s := range r.Settings {
 		o.Translated = append(o.Translated,
 			config.Translated{Key: key, Text: s.Text, Origin: s.Origin})

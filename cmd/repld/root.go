@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"repld/internal/base/build"
+	"repld/internal/inspect"
 	"repld/internal/node"
 	"repld/internal/node/daemon"
 	"repld/internal/operate/cmdflags"
@@ -153,7 +154,7 @@ needed. Under systemd (ExecStartPre) these are only warnings, so that they do no
 // is set, problems that do not prevent a start are only warnings.
 func (a *app) checkConfig(cmd *cobra.Command, strict bool) error {
 	a.defaultToInstalled(cmd)
-	c, err := config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags(), Strict: strict})
+	c, err := config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags(), Strict: strict, Members: inspect.ReadMembers})
 	if c == nil {
 		return err
 	}
@@ -188,7 +189,7 @@ func (a *app) defaultToInstalled(cmd *cobra.Command) {
 }
 
 func (a *app) loadConfig(cmd *cobra.Command) (*config.Config, error) {
-	return config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags()})
+	return config.Load(config.LoadOptions{File: a.file, Flags: cmd.Flags(), Members: inspect.ReadMembers})
 }
 
 // version is set by the linker (see the Makefile).

@@ -14,6 +14,7 @@ import (
 
 	"repld/internal/archive"
 	"repld/internal/base/orphans"
+	"repld/internal/inspect"
 	"repld/internal/node"
 	"repld/internal/node/daemon"
 	"repld/internal/operate/config"
@@ -49,7 +50,7 @@ func (a *app) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	a.nextStart = watchEnvFile(c.FileDir, config.LoadOptions{File: a.file, Flags: cmd.Flags()})
+	a.nextStart = watchEnvFile(c.FileDir, config.LoadOptions{File: a.file, Flags: cmd.Flags(), Members: inspect.ReadMembers})
 	piped := isPipe(a.file)
 	return a.runProcess(c, func(ctx context.Context, p *daemon.Process) error {
 		return p.Run(ctx, c, func() (*config.Config, error) {

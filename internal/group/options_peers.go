@@ -113,9 +113,9 @@ func (o *Options) awaitsFirstStandby() bool {
 }
 
 // usesShrinkPolicy reports whether the sync set may shrink with the current standbys, ignoring the
-// one named by without. With k = 1 that takes a single standby, because a second one keeps two copies
-// through any single failure (R41). The result may change at any time and differ between nodes. That
-// is safe because a node records a smaller sync set before using it (R6).
+// one named by without. With k = 1 that takes a single standby, because a second one keeps two
+// copies through any single failure (R41). The result may change at any time and differ between
+// nodes. That is safe because a node records a smaller sync set before using it (R6).
 func (o *Options) usesShrinkPolicy(without string) bool {
 	if o.Sync.Policy != settings.PolicyShrink {
 		return false
@@ -124,9 +124,9 @@ func (o *Options) usesShrinkPolicy(without string) bool {
 	return o.Sync.K != 1 || len(standbys) <= 1
 }
 
-// isNewStandby reports whether node is still joining, or has never had a complete copy. A pair cannot
-// rely on it yet. A join ends only after the node has entered the sync set, so the end of shrink
-// does not leave a reduced set behind.
+// isNewStandby reports whether node is still joining, or has never had a complete copy. A pair
+// cannot rely on it yet. A join ends only after the node has entered the sync set, so the end of
+// shrink does not leave a reduced set behind.
 func (o *Options) isNewStandby(node string) bool {
 	m := o.membershipRecord()
 	return m != nil && (m.Joins(node) || m.Incarnations[node].Number == 0)

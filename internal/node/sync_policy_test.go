@@ -22,7 +22,8 @@ func withPolicy(policy string) func(string, *Options) {
 	}
 }
 
-// expectShrinks waits until each data node reports to the others whether it may reduce the sync set.
+// expectShrinks waits until each data node reports to the others whether it may reduce the sync
+// set.
 func (c *cluster) expectShrinks(want bool) {
 	c.t.Helper()
 	for _, asking := range c.nodes {

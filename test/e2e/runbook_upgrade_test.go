@@ -47,7 +47,8 @@ var pairUpgradeRunbooks = []runbook{
 		u.enter(s.host("w"), restart)
 		drain, restart, _ := strings.Cut(restart, " && ")
 		drain += " --timeout 3s"
-		u.a.until(drain, "stopped waiting: .*add a data node.*sync.policy: shrink") // in the words of its release
+		// In the words of its release.
+		u.a.until(drain, "stopped waiting: .*add a data node.*sync.policy: shrink")
 		u.enter(u.a, restart)
 		u.expectBothWays(u.a.until(drain, "stopped waiting: .*could not commit.*")[0])
 		u.writeShrink()
@@ -57,9 +58,8 @@ var pairUpgradeRunbooks = []runbook{
 	}},
 }
 
-// TestPairUpgrade follows the upgrade guide with a pair and a witness, once for each choice, and once
-// without one. No acknowledged write may be lost.
-// Rule: R41.
+// TestPairUpgrade follows the upgrade guide with a pair and a witness, once for each choice, and
+// once without one. No acknowledged write may be lost. Rule: R41.
 func TestPairUpgrade(t *testing.T) {
 	image := makeImage(t)
 	installPrograms(t, image, cluster.Released(t, lastWithDerivedShrink), cluster.ReleasedReplctl(t, lastWithDerivedShrink))
@@ -86,7 +86,8 @@ func beginPairUpgrade(s *site) *pairUpgrade {
 	s.host("a").do("replctl init shop a=192.0.2.11 b=192.0.2.12 w=192.0.2.15:witness --archive file:///backup/repld")
 	for _, name := range []string{"a", "b", "w"} {
 		s.host(name).install(name)
-		s.host(name).configure("failover: {lease: 4s}") // status must not fail because the machine is busy
+		// Status must not fail because the machine is busy.
+		s.host(name).configure("failover: {lease: 4s}")
 	}
 	u := &pairUpgrade{site: s, guide: s.section("Rolling upgrade")}
 	u.a, u.b = s.startInitialized("abw")

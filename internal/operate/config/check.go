@@ -69,7 +69,7 @@ func pathOrDefault(path, dir, name string) string {
 }
 
 // check reports every contradiction, not only the first.
-func (c *Config) check(p *problems) {
+func (c *Config) check(p *problems, read MembersReader) {
 	c.checkNames(p)
 	c.checkAddresses(p)
 	c.checkPeers(p)
@@ -92,7 +92,7 @@ func (c *Config) check(p *problems) {
 	c.checkSizes(p)
 	c.checkEviction(p)
 	c.checkUnused(p)
-	c.checkTakeOver(p)
+	c.checkTakeOver(p, read)
 	c.checkSafety(p)
 }
 

@@ -42,6 +42,8 @@ type LoadOptions struct {
 	// Strict turns startup warnings into errors: settings that have no effect or would fail when
 	// needed.
 	Strict bool
+	// Members, if set, lets those warnings follow the members that replctl node has changed.
+	Members MembersReader
 
 	Translated []Translated
 	// Sizes lowers the defaults of the sizes with these keys, and replaces those that are zero.
@@ -126,7 +128,7 @@ func (c *Config) completeAndCheck(o LoadOptions, p *problems) {
 	empty := c.explicitlyEmpty()
 	c.deriveDefaults()
 	c.warnOfReplaced(empty)
-	c.check(p)
+	c.check(p, o.Members)
 	if !o.WithoutSecrets {
 		c.readSecrets(p, o.Password)
 		c.checkPrograms(p)

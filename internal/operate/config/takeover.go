@@ -5,9 +5,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"repld/failover"
 	"repld/internal/base/datadir"
 	"repld/internal/base/plural"
 	"repld/internal/operate/settings"
@@ -15,11 +12,11 @@ import (
 
 // checkTakeOver reports configurations in which automatic failover could never succeed (R18). The
 // nodes check for obstacles that arise at run time.
-func (c *Config) checkTakeOver(p *problems) {
+func (c *Config) checkTakeOver(p *problems, read MembersReader) {
 	if c.sources["failover.mode"].kind == "default" && len(c.DataNodes()) < len(c.Peers) {
 		c.Warnings = append(c.Warnings, "failover.mode: the cluster has a witness, but failover is manual by default: set failover: {mode: automatic}, or mode: manual if that is intended")
 	}
-	c.checkStandbysLeft(p)
+	c.checkStandbysLeft(p, read)
 	if c.Failover.Mode != "automatic" || c.Role == RoleWitness || len(c.Peers) == 0 {
 		return
 	}
@@ -38,7 +35,7 @@ func (c *Config) checkTakeOver(p *problems) {
 
 // checkStandbysLeft reports that writes would stop after the loss of one data node, although the
 // token would still allow a failover. No default may end that by keeping fewer copies (R41).
-func (c *Config) checkStandbysLeft(p *problems) {
+func (c *Config) checkStandbysLeft(p *problems, read MembersReader) {
 	if c.Role == RoleWitness || c.Sync.Policy != settings.PolicyBlock || !c.Token.IsShared() {
 		return
 	}
@@ -47,7 +44,13 @@ func (c *Config) checkStandbysLeft(p *problems) {
 	if c.fromInvitation("sync.policy") { // this node's own file can override it
 		from = source{kind: "default"}
 	}
-	data, members := c.currentDataNodes()
+	data, voters := c.currentMembers(read)
+	if c.Token.Store == StoreRaft && voters == 2 {
+		return // no policy helps, because the token needs both nodes
+	}
+	members := slices.DeleteFunc(slices.Clone(data), func(node string) bool {
+		return hasPeer(c.DataNodes(), node) && !slices.Contains(c.Sync.Members, node)
+	})
 	// With manual failover, the operator only has to choose for a pair, and may choose block.
 	if !automatic && (len(data) != 2 || c.sources["sync.policy"].kind != "default") {
 		return
@@ -83,19 +86,18 @@ func (c *Config) moreStandbysRemedy(dataNodes int) string {
 	return "add a third data node (docs/operating/witness.md)"
 }
 
-// currentDataNodes returns the data nodes, and those of them that can be synchronous standbys. It
-// prefers the node's membership record, because replctl node changes no configuration file.
-func (c *Config) currentDataNodes() (data, members []string) {
-	var configured failover.Roster
-	for _, p := range c.Peers {
-		configured = append(configured, failover.Peer{Name: p.Name, Witness: p.Role == RoleWitness})
+// MembersReader returns the data nodes and the number of voters by the membership record in the
+// directory of a group. Without a record, it returns the configured data nodes and 0.
+type MembersReader func(dir string, configured []string) (data []string, voters int)
+
+// currentMembers returns the data nodes and the number of voters, or 0 if that is unknown. It
+// prefers the membership record, because replctl node changes no configuration file.
+func (c *Config) currentMembers(read MembersReader) (data []string, voters int) {
+	for _, p := range c.DataNodes() {
+		data = append(data, p.Name)
 	}
-	record, err := failover.ReadMembers(vfs.Default, filepath.Join(c.Data, datadir.Groups, c.Group))
-	if err != nil { // a start reports that
-		record = nil
+	if read == nil {
+		return data, 0
 	}
-	data = record.KnownData(configured)
-	return data, slices.DeleteFunc(slices.Clone(data), func(node string) bool {
-		return hasPeer(c.DataNodes(), node) && !slices.Contains(c.Sync.Members, node)
-	})
+	return read(filepath.Join(c.Data, datadir.Groups, c.Group), data)
 }

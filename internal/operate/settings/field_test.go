@@ -18,7 +18,7 @@ func TestDefault(t *testing.T) {
 	}
 	// Derived defaults are left to the caller. A rate may be 0, but not an interval.
 	o.Scrub = Scrub{}
-	const want = "sync.policy is not set\nsync.shrink_after is not set\nscrub.every is not set"
+	const want = "sync.shrink_after is not set\nscrub.every is not set"
 	if err := CheckSet(&o); err == nil || err.Error() != want {
 		t.Errorf("CheckSet: %v, want %s", err, want)
 	}

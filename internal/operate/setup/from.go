@@ -97,8 +97,8 @@ func (c *Cluster) inheritSettings() {
 	}
 }
 
-// syncPolicy returns the policy that the operator has chosen for pairs, or "". That three data nodes
-// block says nothing about a pair.
+// syncPolicy returns the policy that the operator has chosen for pairs, or "". That three data
+// nodes block says nothing about a pair.
 func (o *OldCluster) syncPolicy() string {
 	policy := valueOf(o.model.doc.get("sync.policy"))
 	if policy == settings.PolicyShrink || o.Settings().HasPairs() {

@@ -191,8 +191,8 @@ func (c *Cluster) dataNodes() int {
 // HasPairs reports whether the cluster, or each of its shards, has two data nodes.
 func (c *Cluster) HasPairs() bool { return cmp.Or(c.Copies, c.dataNodes()) == 2 }
 
-// checkCopies refuses pairs unless the operator has chosen a policy for them (R41). With the default
-// they could not fail over, and shrink can lose acknowledged writes.
+// checkCopies refuses pairs unless the operator has chosen a policy for them (R41). With the
+// default they could not fail over, and shrink can lose acknowledged writes.
 func (c *Cluster) checkCopies() error {
 	if !c.HasPairs() || c.SyncPolicy != "" {
 		return nil
