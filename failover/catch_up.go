@@ -165,7 +165,7 @@ func (q *takeoverEval) nextCandidate(o TakeoverForecast) string {
 }
 
 // skipCatchUp returns the promotion that serves without waiting for o.CatchUp, if a node that is
-// not behind can be promoted. Only an operator may choose it, because it gives up a copy (R41).
+// not behind can be promoted. Only an operator may choose it, because it may give up a copy (R41).
 func (q *takeoverEval) skipCatchUp(o TakeoverForecast) []string {
 	able := o.Able
 	if candidate := q.nextCandidate(o); q.Shared && q.Stands[candidate].CatchingUp {
@@ -174,6 +174,11 @@ func (q *takeoverEval) skipCatchUp(o TakeoverForecast) []string {
 	node := q.firstWritable(without(able, o.CatchUp.Nodes))
 	if node == "" {
 		return nil
+	}
+	next := q.Stands[node].Next
+	ready := slices.DeleteFunc(without(next.Members, o.CatchUp.Nodes), func(m string) bool { return !q.answers[m].Reachable })
+	if len(ready) >= next.K && !q.Stands[node].CatchingUp {
+		return []string{"to serve now: " + q.promoteCommand(node)}
 	}
 	return []string{"to serve now, with fewer copies of new writes until then: " + q.lowerSyncCommand(node)}
 }

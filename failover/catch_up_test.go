@@ -113,3 +113,13 @@ func TestForecastNamesCatchUp(t *testing.T) {
 		}
 	}
 }
+
+// R41: a node that has a standby with a complete copy needs no lower k to end the wait of another.
+func TestRemedyKeepsTwoCopiesIfItCan(t *testing.T) {
+	p := trio()
+	p.Without, p.Answers[1].Position.LSN = "", 49
+	p.Stands["b"] = FailoverStatus{Automatic: true, Next: p.Stands["b"].Next, CatchingUp: true}
+	if got := Remedies(p); len(got) != 2 || got[1] != "to serve now: replctl promote a" {
+		t.Errorf("the remedies are %q", got)
+	}
+}

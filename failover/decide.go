@@ -388,6 +388,10 @@ func (q *ruleEval) setVerdict() {
 		p.Loss = q.lossRange()
 		p.Reasons = append(p.Reasons, fmt.Sprintf("consented to data loss: %s", p.Loss))
 	}
+	own, source := q.answers[q.Candidate], q.answers[p.Source]
+	if p.Allowed && q.Fenced == 0 && p.Cut == nil && own.Position.LSN < source.LogStart {
+		p.Reasons = append(p.Reasons, fmt.Sprintf("%s first needs a snapshot from %s, and no node serves meanwhile", q.Candidate, p.Source))
+	}
 	if p.Allowed && p.Cut != nil {
 		q.concludePointInTime()
 	}

@@ -130,6 +130,8 @@ func TakeOver(p TakeoverInput) TakeoverForecast {
 	}
 	if len(o.Heirs) > 0 {
 		o.Refusals = nil
+	} else if o.Meant && len(o.Refusals) == 0 {
+		o.Refusals = []Refusal{*briefRefusal(ReasonOnlyNode, "there is no other data node", "add one with replctl node add")}
 	}
 	o.Why = RefusalTexts(o.Refusals)
 	logEnd := func(a Answer) wal.LSN { return a.Position.LSN }

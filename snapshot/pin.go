@@ -18,6 +18,8 @@ type PinnedCheckpoint struct {
 	e    *ringEntry
 	m    Manifest
 	done bool
+
+	checked func(n int) // see OnChecked; may be nil
 }
 
 // Acquire pins and returns the newest checkpoint that choose accepts, or false if there is none.
@@ -40,11 +42,14 @@ func (h *PinnedCheckpoint) Manifest() Manifest { return h.m }
 // Dir returns the directory of the checkpoint's files, which must not be modified.
 func (h *PinnedCheckpoint) Dir() string { return h.e.dir }
 
+// OnChecked makes Check call step with the size of each read.
+func (h *PinnedCheckpoint) OnChecked(step func(n int)) { h.checked = step }
+
 // Check verifies every file against the manifest. The error wraps ErrCorrupt, ErrIncomplete or the
 // context's error.
 func (h *PinnedCheckpoint) Check(ctx context.Context) error {
 	for _, f := range h.m.Files {
-		if err := checkFile(ctx, h.ring.o.FS, h.e.dir, f, nil); err != nil {
+		if err := checkFile(ctx, h.ring.o.FS, h.e.dir, f, h.checked); err != nil {
 			return fmt.Errorf("check checkpoint %s: %w", h.m.ID, err)
 		}
 	}

@@ -16,6 +16,8 @@ type maintenance struct {
 	node    string
 	changed func(on bool) // called after a change is durable
 	logger  *slog.Logger
+
+	checkResume func() error // see [majorityPause.checkResume]
 }
 
 // adopt applies a peer's maintenance setting if it is newer.
@@ -43,6 +45,11 @@ func (m *maintenance) persistAndApply(next failover.Maintenance) error {
 
 // SetByOperator turns maintenance mode on or off at the request of an operator on this node.
 func (m *maintenance) SetByOperator(on bool, reason string) error {
+	if !on {
+		if err := m.checkResume(); err != nil {
+			return err
+		}
+	}
 	return m.persistAndApply(failover.Maintenance{
 		Version: m.Get().Version + 1,
 		On:      on,

@@ -79,7 +79,7 @@ type promotion struct {
 
 	shipping bool        // this node is a log-shipping standby
 	lost     *quorumLoss // set if the token store has no majority
-	noLease  *quorumLoss // set if only the lease has none
+	noLease  *quorumLoss // set if the lease would have none
 
 	// Set by makePlan.
 	plan           promoteplan.Plan
@@ -121,7 +121,7 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 		return admin.PromoteResult{}, err
 	}
 	if !p.self.Active() || p.req.Sync != nil {
-		if p.lost = p.quorum.confirmLoss(ctx); p.lost == nil {
+		if !p.confirmTokenLoss(ctx) {
 			p.noLease = p.majority.confirmLeaseLoss(ctx)
 		}
 	}
@@ -134,8 +134,7 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 	if p.lost != nil || p.plan.OnlySync || admin.CodeOf(api.WithCode(err)) != admin.CodeFailed {
 		return r, err
 	}
-	if p.lost = p.quorum.confirmLoss(ctx); p.lost != nil { // lost after the first check
-		p.noLease = nil
+	if p.confirmTokenLoss(ctx) { // lost after the first check
 		return p.planAndExecute(ctx)
 	}
 	if errors.Is(err, failover.ErrTimeout) {
@@ -144,6 +143,16 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 		}
 	}
 	return r, err
+}
+
+// confirmTokenLoss reports whether the token store has no majority, and sets p.lost accordingly.
+func (p *promotion) confirmTokenLoss(ctx context.Context) bool {
+	p.lost, p.noLease = p.quorum.confirmLoss(ctx), nil
+	if p.policy.leaseNeedsMajority() {
+		// The new token log readmits a rebuilt node at once, long before that supports a lease.
+		p.noLease = p.lost
+	}
+	return p.lost != nil
 }
 
 func (p *promotion) planAndExecute(ctx context.Context) (admin.PromoteResult, error) {
@@ -218,7 +227,8 @@ func (p *promotion) runHook(ctx context.Context) error {
 
 // startEpoch has the role state machine promote this node, and adds what the earlier steps know.
 func (p *promotion) startEpoch(ctx context.Context) (admin.PromoteResult, error) {
-	if p.target != nil { // the caller may leave during a long wait, and the hold must still be released
+	// The caller may leave during a long wait, and the hold must still be released.
+	if p.target != nil {
 		ctx = context.WithoutCancel(ctx)
 	}
 	if p.hurries() { // without a shared token, only a new grant can tell the standbys of a lower k

@@ -14,14 +14,16 @@ import (
 // A promotion may wait for hours until a standby has its first record. An operator ends that wait
 // by promoting the candidate again, with a lower --sync (R30, R41).
 
-// hurries reports whether the request lowers k for a promotion of this node that waits for standbys.
+// hurries reports whether the request lowers k for a promotion of this node that waits for
+// standbys.
 func (p *promotion) hurries() bool {
 	sets := syncSets(p.host.commit) // there is none before the epoch start
 	return p.req.Sync != nil && !p.req.Plan && p.runner.CatchingUp() && len(sets) > 0 && *p.req.Sync < sets[0].K
 }
 
 // lowerSyncOfCandidate records the lower k in the shared token, as an active would (R6), and waits
-// for the running promotion. Starting over would interrupt the copy, and let another node be elected.
+// for the running promotion. Starting over would interrupt the copy, and let another node be
+// elected.
 func (p *promotion) lowerSyncOfCandidate(ctx context.Context) (admin.PromoteResult, error) {
 	if p.req.IsPointInTime() {
 		fact := "a promotion of " + p.o.Name + " has already chosen its last record, and waits for a standby"

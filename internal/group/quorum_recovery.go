@@ -40,8 +40,8 @@ func (p *promotion) decideWithNewToken(ctx context.Context) failover.Plan {
 	})
 }
 
-// findLiveVoter returns a missing voter that shows any sign of life, or "". One that runs with a new
-// data directory has lost its vote, so it supports no active.
+// findLiveVoter returns a missing voter that shows any sign of life, or "". One that runs with a
+// new data directory has lost its vote, so it supports no active.
 func (p *promotion) findLiveVoter(ctx context.Context) string {
 	for _, v := range p.lost.missing {
 		replaced := slices.Contains(p.lost.replaced, v) && !p.quorum.condition(v).CanVote()
@@ -120,7 +120,7 @@ func (p *promotion) pauseFailover() error {
 	if p.maintenance.Get().On {
 		return nil
 	}
-	if err := p.maintenance.SetByOperator(true, quorumPauseReason); err != nil {
+	if err := p.maintenance.SetByOperator(true, admin.QuorumPauseReason); err != nil {
 		return err
 	}
 	p.changes = append(p.changes, "automatic failover was paused")

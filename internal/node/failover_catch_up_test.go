@@ -154,7 +154,8 @@ func testOperatorEndsWaitForSeeding(t *testing.T, automatic bool) {
 	c.loseActive()
 	m := c.nodes[c.current]
 	if !automatic {
-		go func() { _, _ = m.group.Runner.Promote(t.Context(), failover.PromoteOptions{Reason: "test"}, nil) }() // it is ended below
+		// The second promotion ends this one.
+		go func() { _, _ = m.group.Runner.Promote(t.Context(), failover.PromoteOptions{Reason: "test"}, nil) }()
 	}
 	c.awaitStatus(func(admin.ClusterStatus) bool { return m.group.Runner.CatchingUp() })
 	c.awaitRemedy("replctl promote " + c.current + " --sync 0")
@@ -227,16 +228,29 @@ func testPrintedPromotionBesideNewDiskServes(t *testing.T) {
 	if _, err := m.promote(admin.PromoteRequest{Sync: new(0)}); admin.CodeOf(err) != admin.CodeRefused {
 		t.Fatalf("without consent: %v", err)
 	}
+	c.promoteLastCopy()
+}
+
+// promoteLastCopy promotes the only node with data. It must serve in one epoch until the lost node
+// is back, and the cluster is healthy.
+func (c seededTrio) promoteLastCopy() {
+	c.t.Helper()
+	m := c.nodes[c.current]
 	r, err := m.promote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: true})
-	requireNoError(t, err)
+	requireNoError(c.t, err)
 	m.mustSet("at once")
 	c.awaitTwoCopies()
-	if epoch := m.fenceEpoch(); epoch != r.Epoch {
-		t.Errorf("it was promoted in epoch %d, and is now in %d", r.Epoch, epoch)
+	for _, name := range []string{c.current, c.stale} {
+		if err := c.nodes[name].group.Maintenance.SetByOperator(false, ""); admin.CodeOf(err) != admin.CodeRefused {
+			c.t.Errorf("resuming failover on %s without a majority: %v", name, err)
+		}
 	}
 	c.network.heal()
 	c.start(c.active)
-	c.awaitStatus(func(s admin.ClusterStatus) bool { return health.Judge(s).Condition == health.Healthy })
+	s := c.awaitStatus(func(s admin.ClusterStatus) bool { return health.Judge(s).Condition == health.Healthy })
+	if s.Epoch != r.Epoch {
+		c.t.Errorf("it was promoted in epoch %d, and the cluster is now in %d", r.Epoch, s.Epoch)
+	}
 }
 
 // R30: the same if the new disk appears only after the active is lost, so that the token has no
@@ -246,8 +260,8 @@ func TestPrintedPromotionBesideVotelessNodeServes(t *testing.T) {
 }
 func testPrintedPromotionBesideVotelessNodeServes(t *testing.T) {
 	c := newSeededTrio(t, true, sameDisk)
-	c.stop(c.stale)
 	c.loseActive()
+	c.stop(c.stale)
 	c.disks[c.stale] = vfs.NewMem()
 	c.start(c.stale)
 	m := c.nodes[c.current]
@@ -258,10 +272,7 @@ func testPrintedPromotionBesideVotelessNodeServes(t *testing.T) {
 		}
 		return nil
 	})
-	_, err := m.promote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: true})
-	requireNoError(t, err)
-	m.mustSet("at once")
-	c.awaitTwoCopies()
+	c.promoteLastCopy()
 }
 
 // flushUntilTrimmed flushes the state, and waits until the log starts after lsn.

@@ -113,7 +113,8 @@ func addObservedLag(c *admin.ClusterStatus, active admin.NodeStatus) {
 		}
 		if n := &c.Nodes[i]; n.Durable.LSN < active.Durable.LSN {
 			n.Lag.Records = uint64(active.Durable.LSN - n.Durable.LSN)
-			n.Lag.Bytes = cmp.Or(s.Bytes, n.Lag.Bytes) // the active has no estimate during a snapshot
+			// The active has no estimate during a snapshot.
+			n.Lag.Bytes = cmp.Or(s.Bytes, n.Lag.Bytes)
 			n.Lag.Seconds = s.Seconds
 		}
 		if s.InSync && s.Seconds >= lagAlarmSeconds {

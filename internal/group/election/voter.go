@@ -446,7 +446,8 @@ func (v *Voter) ackWithoutSupport() heartbeat.Ack {
 func (v *Voter) refusalReason(b failover.Beat) string {
 	m := v.o.Members
 	// A paused sender does not poll, and needs this node only as a member of its sync set. Beside a
-	// dead voter, a new data directory never gets its vote, and would keep that active from serving.
+	// dead voter, a new data directory never gets its vote, and would keep that active from
+	// serving.
 	if !m.mayVote(v.o.Detector.Automatic && !b.Paused.On) {
 		return "its data directory is new, and too few other nodes know it yet"
 	}

@@ -14,7 +14,7 @@ type Facts struct {
 	Node    Node
 
 	TokenLoss *QuorumLoss // set if the token store has no majority
-	LeaseLoss *QuorumLoss // set if only the lease has none
+	LeaseLoss *QuorumLoss // set if the lease would have none
 	Shipping  *Shipping   // set on a log-shipping standby
 	Target    *Target     // set for a point-in-time promotion, together with Archive
 

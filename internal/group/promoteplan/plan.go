@@ -316,7 +316,8 @@ func (p *planner) steps() (steps []admin.PromoteStep) {
 		add(EndShipping, "stop following the archive of %s", p.Shipping.Cluster)
 	case p.TokenLoss != nil:
 		add(ReinitializeToken, "reinitialize the token store with %s as the only voter", name)
-	case p.LeaseLoss != nil:
+	}
+	if p.LeaseLoss != nil && p.Shipping == nil {
 		add(PauseFailover, "pause automatic failover")
 	}
 	switch {

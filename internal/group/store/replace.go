@@ -137,8 +137,8 @@ func (s *Store) onSnapshotHashed(p snapshot.Progress) {
 	s.hashedBytes.Store(p.Done)
 }
 
-// SnapshotWork returns a number that rises while this node hashes a snapshot for another node, or
-// removes the state that a received one replaces. It falls when the hashing starts over.
+// SnapshotWork returns a number that rises while this node hashes a snapshot or a checkpoint, or
+// removes the state that a snapshot replaces. It falls when the hashing starts over.
 func (s *Store) SnapshotWork() int64 { return s.hashedBytes.Load() + s.State.removedFiles.Load() }
 
 // AcquireID implements replicate.SnapshotSource. It does not reuse a snapshot from before the state

@@ -245,6 +245,8 @@ var ErrRewind = errors.New("state replacement did not finish")
 // RestoreCheckpoint replaces the state with a checkpoint.
 func (s *Store) RestoreCheckpoint(held *snapshot.PinnedCheckpoint) error {
 	m, began := held.Manifest(), time.Now()
+	// A rollback may be waiting for this node.
+	held.OnChecked(func(n int) { s.hashedBytes.Add(int64(n)) })
 	if err := held.Check(context.Background()); err != nil {
 		return err
 	}

@@ -106,7 +106,7 @@ type Store struct {
 	stopDigests    atomic.Pointer[context.CancelFunc] // interrupts the work of RunDigests
 	awaitedDigests atomic.Int32                       // calls of CreateCheckpointWithDigest
 	hashSteps      atomic.Int64                       // see HashSteps
-	hashedBytes    atomic.Int64                       // of the newest snapshot
+	hashedBytes    atomic.Int64                       // see SnapshotWork
 
 	// Held while the log is trimmed, or the state is replaced by a possibly older one.
 	truncateMu chanmutex.Mutex

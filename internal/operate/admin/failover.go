@@ -25,6 +25,13 @@ type FailoverPause struct {
 	Node   string    `json:"node"` // the node that received the request
 }
 
+const (
+	// QuorumPauseReason is the [FailoverPause.Reason] of the pause that a promotion has set.
+	QuorumPauseReason = "promoted without a majority of the voters; ends when a majority is back"
+	// QuorumPauseRemedy says how such a pause ends.
+	QuorumPauseRemedy = "start or rebuild the missing nodes, which ends the pause"
+)
+
 // FailoverStatus is the state of a node's failure detection and automatic failover.
 type FailoverStatus struct {
 	Mode   string         `json:"mode"`

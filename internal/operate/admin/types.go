@@ -144,8 +144,9 @@ type NodeStatus struct {
 	LogWriteRate int64 `json:"log_write_rate,omitempty"`
 	BulkRate     int64 `json:"bulk_rate,omitempty"`
 	// Number of quarantined suffixes in diverged/.
-	Diverged int         `json:"diverged,omitempty"` // quarantined ranges that may have acknowledged writes
-	Token    *TokenVoter `json:"token,omitempty"`    // voter state, if the token store is raft
+	// Diverged counts the quarantined log ranges that may contain acknowledged writes.
+	Diverged int         `json:"diverged,omitempty"`
+	Token    *TokenVoter `json:"token,omitempty"` // voter state, if the token store is raft
 	// SalvageLog is set while the node keeps log for those suffixes.
 	SalvageLog *SalvageLog `json:"salvage_log,omitempty"`
 	// Eligibility is nil on a witness, and before release 0.5.0.

@@ -158,7 +158,8 @@ func (e *diagnosis) checkSettings() {
 	for key, values := range by {
 		for _, c := range e.all {
 			if key == "sync.policy" && c.Settings[key] == "auto" {
-				continue // the default up to 0.9.0, which must not be proposed because no file may have it
+				// The default up to 0.9.0, which must not be proposed because no file may have it.
+				continue
 			}
 			if v, has := c.Settings[key]; has || len(c.Settings) > 0 && strings.HasPrefix(key, PeerSetting) {
 				values[v] = append(values[v], c.Node)
@@ -422,7 +423,11 @@ func (e *diagnosis) checkTakeOver() {
 	}
 	for _, n := range e.st.Nodes {
 		if f := n.Failover; f != nil && f.Paused != nil {
-			e.addFinding("", "paused", "replctl resume", "automatic failover is paused since %s: %s", f.Paused.Since.UTC().Format(time.RFC3339), cmp.Or(f.Paused.Reason, "no reason was given"))
+			fix := "replctl resume"
+			if f.Paused.Reason == admin.QuorumPauseReason {
+				fix = admin.QuorumPauseRemedy
+			}
+			e.addFinding("", "paused", fix, "automatic failover is paused since %s: %s", f.Paused.Since.UTC().Format(time.RFC3339), cmp.Or(f.Paused.Reason, "no reason was given"))
 			return
 		}
 	}
