@@ -60,7 +60,7 @@ func (mp *majorityPause) confirmLeaseLoss(ctx context.Context) *quorumLoss {
 // Excluded voters count as missing, because the token log readmits one before it supports a lease.
 func (mp *majorityPause) checkResume() error {
 	pause := mp.maintenance.Get()
-	if !pause.On || pause.Reason != admin.QuorumPauseReason {
+	if !pause.On || pause.Reason != admin.QuorumPauseReason || !mp.o.autoFailover() {
 		return nil
 	}
 	if m, _ := mp.countSupporters(pause.Node); len(m.reachable) > len(mp.leaseVoters())/2 {
