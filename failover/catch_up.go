@@ -126,6 +126,9 @@ func (q *takeoverEval) catchUp(candidate string) *CatchUp {
 	input := q.decisionInput(candidate, q.Stands[candidate].Next)
 	input.Shrink = q.Stands[candidate].Shrink
 	plan := Decide(input)
+	if !plan.Allowed { // it would not get as far as waiting
+		return nil
+	}
 	own, source := q.answers[candidate], q.answers[plan.Source]
 	isBehind := func(a, sender Answer) bool {
 		return needsSnapshot(a, sender) || (q.Stands[candidate].CatchingUp && sender.Position.Ahead(a.Position))
@@ -134,7 +137,7 @@ func (q *takeoverEval) catchUp(candidate string) *CatchUp {
 	ready := 0
 	for _, m := range plan.Next.Members {
 		switch a := q.answers[m]; {
-		case !a.Reachable:
+		case !a.Reachable, !a.Condition().CanAcknowledge(own.Condition()):
 		case isBehind(a, own):
 			behind = append(behind, m)
 		default:

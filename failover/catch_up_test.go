@@ -114,6 +114,18 @@ func TestForecastNamesCatchUp(t *testing.T) {
 	}
 }
 
+// R30: a standby with a full disk would not catch up, so no remedy waits for it.
+func TestFullStandbyIsNotAwaited(t *testing.T) {
+	p := trio()
+	p.Without, p.Answers[0] = "", Answer{Node: "a"}
+	p.Answers[1].Position.LSN = 49
+	p.Answers[1].SetCondition(Condition{Full: true})
+	want := []string{"start or reconnect a", "free disk space on b", "replctl promote c --sync 0"}
+	if got := Remedies(p); !slices.Equal(got, want) {
+		t.Errorf("the remedies are %q, want %q", got, want)
+	}
+}
+
 // R41: a node that has a standby with a complete copy needs no lower k to end the wait of another.
 func TestRemedyKeepsTwoCopiesIfItCan(t *testing.T) {
 	p := trio()

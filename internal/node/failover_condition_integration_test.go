@@ -116,23 +116,20 @@ func TestShutdownTriesNextTarget(t *testing.T) {
 	})
 }
 
-// R30: the refusal names steps that work.
+// R30: a witness that has lost its vote does not block the promotion of the last survivor.
 func TestSurvivorBesideEmptyWitness(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, stopWitness := startShrinkingPair(t, nil)
 		stopWitness()
 		c.stop("b")
 		c.stop("a")
-		_, stopWitness = c.witness(vfs.NewMem())
+		c.witness(vfs.NewMem())
 		c.start("a")
 		time.Sleep(2 * time.Second)
-		alone := admin.PromoteRequest{Sync: new(0), AllowDataLoss: true}
-		if _, err := c.nodes["a"].promote(alone); !refused(err) || !strings.Contains(err.Error(), "stop it") {
-			t.Fatal(err)
+		if _, err := c.nodes["a"].promote(admin.PromoteRequest{Sync: new(0)}); !refused(err) {
+			t.Fatalf("without consent: %v", err)
 		}
-		stopWitness()
-		time.Sleep(time.Second)
-		_, err := c.nodes["a"].promote(alone)
+		_, err := c.nodes["a"].promote(admin.PromoteRequest{Sync: new(0), AllowDataLoss: true})
 		requireNoError(t, err)
 		c.expectServing("a")
 	})

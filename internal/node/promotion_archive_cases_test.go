@@ -316,7 +316,7 @@ func TestRollbackQuarantinesArchivedRecords(t *testing.T) {
 			c.stop("b")
 			c.start("c")
 			lagged := c.nodes["c"]
-			req.AcceptCut, req.AllowDataLoss = true, true
+			req.AcceptCut, req.AllowDataLoss, req.Sync = true, true, new(0)
 			r := lagged.mustPromote(req)
 			saved, err := wal.ListDiverged(lagged.o.FS, lagged.group.Path("diverged"))
 			if err != nil || len(saved) != 1 || saved[0].To != end || r.ArchivedTo != 0 {
