@@ -136,7 +136,7 @@ func TestChartAsksBeforeOneCopy(t *testing.T) {
 		group + ",config.groups[0].sync.policy=shrink":         "shrink",
 	} {
 		for _, g := range loadPodConfig(t, run(t, "helm", "template", "db", chart, "--set", set), "db-0").GroupConfigs() {
-			if g.Sync.Policy != want {
+			if g.Role != config.RoleWitness && g.Sync.Policy != want { // a witness has no policy
 				t.Errorf("%s: group %s has the policy %s, want %s", set, g.Group, g.Sync.Policy, want)
 			}
 		}
