@@ -148,8 +148,9 @@ func (p *promotion) run(ctx context.Context) (admin.PromoteResult, error) {
 // confirmTokenLoss reports whether the token store has no majority, and sets p.lost accordingly.
 func (p *promotion) confirmTokenLoss(ctx context.Context) bool {
 	p.lost, p.noLease = p.quorum.confirmLoss(ctx), nil
-	if p.policy.leaseNeedsMajority() {
+	if p.lost != nil && len(p.lost.replaced) > 0 && p.policy.leaseNeedsMajority() {
 		// The new token log readmits a rebuilt node at once, long before that supports a lease.
+		// Without one there is no pause, so that the survivor elects itself after a restart.
 		p.noLease = p.lost
 	}
 	return p.lost != nil
