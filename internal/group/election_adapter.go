@@ -95,14 +95,14 @@ func (ea *electionAdapter) Self() failover.Self { return ea.heartbeatState() }
 
 // heartbeatState returns the state that this node reports in each heartbeat.
 func (ea *electionAdapter) heartbeatState() failover.Self {
-	st := ea.fence.State()
+	st, role := ea.epochAndRole()
 	durable := ea.log.Durable()
 	self := failover.Self{
 		Beat: failover.Beat{
 			Node:     ea.o.Name,
 			Inc:      ea.incarnation,
 			Run:      ea.voter.RunID(),
-			Role:     ea.survey.reportedRole(),
+			Role:     role,
 			Epoch:    st.Epoch(),
 			Holder:   st.Holder(),
 			Sync:     st.Sync(),
@@ -126,6 +126,17 @@ func (ea *electionAdapter) heartbeatState() failover.Self {
 	self.PlannedStop = ea.survey.self.plannedStop.Load()
 	self.SetCondition(ea.survey.condition(st))
 	return self
+}
+
+// epochAndRole returns the role together with the epoch in which this node had it. A holder that
+// is fenced between the two reads would seem to have given up its epoch, which counts as a failure.
+func (ea *electionAdapter) epochAndRole() (failover.State, failover.Role) {
+	for {
+		st, role := ea.fence.State(), ea.survey.reportedRole()
+		if st.Epoch() == ea.fence.Epoch() {
+			return st, role
+		}
+	}
 }
 
 // MustSave implements [election.Node].
