@@ -179,6 +179,7 @@ func (d *daemon) run(ctx context.Context) error {
 	reread := d.process.reloadSinceLoad()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	defer d.files.claim(d.config)()
 	if err := d.start(ctx); err != nil {
 		return err
 	}

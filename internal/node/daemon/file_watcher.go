@@ -62,7 +62,8 @@ type fileWatcher struct {
 
 	mu struct {
 		sync.Mutex
-		groups []*daemon // that are open
+		groups  []*daemon        // that are open
+		claimed []*config.Config // see claim
 	}
 }
 
@@ -87,6 +88,27 @@ func (w *fileWatcher) start() (stop func()) {
 	w.environment = w.environmentVersion()
 	go w.run(ctx, w.process.nextReload())
 	return stop
+}
+
+// claim makes the checks treat the addresses of c as this process's own. A group listens before it
+// is open, which can take long if it has to join.
+func (w *fileWatcher) claim(c *config.Config) (release func()) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.claimed = append(w.mu.claimed, c)
+	return func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		i := slices.Index(w.mu.claimed, c)
+		w.mu.claimed = slices.Delete(w.mu.claimed, i, i+1)
+	}
+}
+
+// runningConfigs returns the configurations whose resources this process may hold.
+func (w *fileWatcher) runningConfigs() []*config.Config {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Concat([]*config.Config{w.started}, w.started.Groups, w.mu.claimed)
 }
 
 // add includes an open group. reread is [Process.reloadSinceLoad] from before it began to open.
@@ -254,13 +276,11 @@ func (w *fileWatcher) nextStart(groups []*daemon, loaded *config.Config, fault e
 	}
 	w.paths = s.Config.Paths()
 	warnings, invalid := CheckFiles(s.Config, false)
-	running := append([]*config.Config{w.started}, w.started.Groups...)
 	var role error
 	for _, d := range groups {
-		running = append(running, d.config)
 		role = cmp.Or(role, d.checkRole(s.Config))
 	}
-	doubts, unusable := checkNewResources(running, s.Config)
+	doubts, unusable := checkNewResources(w.runningConfigs(), s.Config)
 	s.Warnings = slices.Concat(s.Warnings, warnings, s.Config.Warnings, doubts)
 	return s, errors.Join(invalid, checkNames(w.started, s.Config), role, unusable)
 }

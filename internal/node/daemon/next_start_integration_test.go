@@ -36,3 +36,21 @@ func TestOnlyUnusableNewResourcesAreFaults(t *testing.T) {
 		}
 	}
 }
+
+func TestAddressOfGroupThatIsOpeningIsNoFault(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	w := newWatched(t)
+	next := &config.Config{Client: config.Client{TCP: l.Addr().String()}}
+	release := w.files.claim(next)
+	if _, err := checkNewResources(w.files.runningConfigs(), next); err != nil {
+		t.Errorf("while a group has the address: %v", err)
+	}
+	release()
+	if _, err := checkNewResources(w.files.runningConfigs(), next); !errors.Is(err, syscall.EADDRINUSE) {
+		t.Errorf("while another process has it: %v", err)
+	}
+}
