@@ -105,7 +105,9 @@ func TestInvitation(t *testing.T) {
 		t.Fatal(err)
 	}
 	c = loadStrict(t, file)
-	if got, want := fmt.Sprintln(c.Listen, c.Token.Store, c.Failover.Mode, c.Heartbeat.Suspect, c.Failover.Lease, c.Sync.Members, c.Sync.Policy, c.Hooks.OnAlarm), "hd:1 raft automatic 2s 1s [a d] shrink []\n"; got != want {
+	got := fmt.Sprintln(c.Listen, c.Token.Store, c.Failover.Mode, c.Heartbeat.Suspect,
+		c.Failover.Lease, c.Sync.Members, c.Sync.Policy, c.Hooks.OnAlarm)
+	if want := "hd:1 raft automatic 2s 1s [a d] shrink []\n"; got != want {
 		t.Errorf("%swant %s", got, want)
 	}
 	later := loadStrict(t, write(t, "{cluster: shop, node: d, data: "+c.Data+", insecure: true, peers: [{name: d, addr: 'hd:2'}, {name: e, addr: 'he:2'}, {name: f, addr: 'hf:2'}]}"))
@@ -114,6 +116,31 @@ func TestInvitation(t *testing.T) {
 	}
 	if err := os.WriteFile(c.InvitationPath(), text[:len(text)/8], 0o600); err != nil || !loadStrict(t, file).HasToJoin() {
 		t.Errorf("a damaged file is not asked for anew: %v", err)
+	}
+}
+
+// R41: check-config names a sync.k of 0 that the node's own file does not have.
+func TestInheritedZeroStandbysAreReported(t *testing.T) {
+	const own = "cluster: shop\nnode: d\ndata: .\ninsecure: true\njoin: ['ha:1']\n"
+	file := write(t, own)
+	host := loadStrict(t, write(t, threeNodes))
+	host.Sync.K = 0
+	text, err := host.Invitation("d", append(host.Peers, config.Peer{Name: "d", Addr: "hd:1"}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(loadStrict(t, file).InvitationPath(), text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, err = config.Load(config.LoadOptions{File: file, Strict: true})
+	if !strings.Contains(fmt.Sprint(err), "set k: 1") {
+		t.Errorf("the check reports %v", err)
+	}
+	if err := os.WriteFile(file, []byte(own+"sync: {k: 1}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if k := loadStrict(t, file).Sync.K; k != 1 {
+		t.Errorf("k is %d after the remedy", k)
 	}
 }
 

@@ -26,7 +26,14 @@ func (c *Config) checkTakeOver(p *problems, read MembersReader) {
 	}
 	f := &c.Failover
 	if c.Sync.K == 0 && f.MaxLossRecords == 0 && f.MaxLossBytes == 0 && f.MaxLossTime == 0 {
-		c.reportWarning(p, "sync.k", "0 prevents automatic failover, because only the active is sure to have every write: set k: 1, or allow some loss with failover.max_loss_records")
+		// An inherited 0 is reported too, because nobody may have written it: a single data node of
+		// release 0.9.0 passed it on to the nodes that joined (R41).
+		from := c.sources["sync.k"]
+		p.warnings = append(p.warnings, Problem{
+			Key: "sync.k", Place: from.String(), line: from.line,
+			Message: "0 prevents automatic failover, because only the active is sure to have every " +
+				"write: set k: 1, or allow some loss with failover.max_loss_records",
+		})
 	}
 	if f.MaxLossTime > 0 && f.MaxLossTime <= c.Heartbeat.Suspect {
 		c.reportWarning(p, "failover.max_loss_time", "%v elapses before a failure of the active is detected (heartbeat.suspect is %v): use a longer time, such as 1s", f.MaxLossTime, c.Heartbeat.Suspect)
