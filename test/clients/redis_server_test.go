@@ -104,6 +104,9 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 	})
 	a.Kill()
 	a = startMember("a", "redis-server"+options("a"))
+	cluster.Until(t, limit, func() error { // the guide's step for much data
+		return runQuietly(command("a", cluster.Binary(t, "replctl"), "promote a --sync 0"))
+	})
 	awaitWaitingJobs("a", maxPendingJobs)
 	replctl("a", "wait --nodes --timeout 1m")
 	cluster.Until(t, limit, func() error { // it fails unless a standby would take over
