@@ -71,7 +71,8 @@ func TestTakeOver(t *testing.T) {
 		{"one node is manual", func(p *TakeoverInput) { set(p, "b", func(s *FailoverStatus) { s.Automatic = false }) }, "", "b", "failover.mode is manual"},
 		{"the witness is manual", func(p *TakeoverInput) { set(p, "w", func(s *FailoverStatus) { s.Automatic = false }) }, "", "b", "voting against: w (its failover.mode is manual)"},
 		{"policy block", func(p *TakeoverInput) { set(p, "b", func(s *FailoverStatus) { s.Shrink = false }) }, "", "b",
-			"turn the witness into a data node (docs/operating/witness.md), or accept one copy while a data node is down with sync.policy: shrink"},
+			"turn the witness into a data node (docs/operating/witness.md), or accept one " +
+				"copy while a data node is down with sync.policy: shrink"},
 		{"a standby that is held", func(p *TakeoverInput) { answer(p, "b").Held = true }, "", "", "replctl release"},
 		{"a blank standby", func(p *TakeoverInput) { answer(p, "b").Blank, answer(p, "b").Position = true, wal.Position{} }, "", "", "b has no data"},
 		{"a standby that misses something", func(p *TakeoverInput) { answer(p, "b").Voter = false }, "", "", "promoting b could lose"},

@@ -139,7 +139,8 @@ prints this command.`,
 	f.IntVar(&c.ForwardPort, "forward-port", 0, "`port` for clients (TLS) on which every data node takes writes, for load balancers and clients without Sentinel support (default: none)")
 	f.IntVar(&c.SentinelPort, "sentinel-port", setup.DefaultSentinelPort, "port of the Sentinel API, where Redis clients discover the active")
 	f.IntVar(&c.Shards, "shards", 0, "turn on cluster mode, and divide the keys among this `number` of groups")
-	f.IntVar(&c.Copies, "copies", 0, "`number` of data nodes of each shard: 3, or 2 and a witness with --allow-one-copy (default: 3 if possible)")
+	f.IntVar(&c.Copies, "copies", 0, "`number` of data nodes of each shard: 3, or 2 and a witness "+
+		"with --allow-one-copy (default: 3 if possible)")
 	f.BoolVar(&allowOneCopy, allowOneCopyFlag, false,
 		"accept two data nodes: while one is down, the other acknowledges writes alone (sync.policy shrink)")
 	f.StringVar(&from, "from", "", "`folder` that init wrote for the cluster that this one replaces")
@@ -153,7 +154,10 @@ prints this command.`,
 	f.StringSliceVar(&removed, "removed", nil, "with --update: `names` of the nodes that have left")
 	f.StringSliceVar(&moved, "moved", nil,
 		"with --update: `NAME[=FORMER_HOST]`, to replace that host in its file and certificate")
-	for _, inherited := range []string{"user", "no-client-certs", "address", "also", "archive", "port", "client-port", "forward-port", "sentinel-port", "shards", "copies", "from", "instance", allowOneCopyFlag} {
+	for _, inherited := range []string{
+		"user", "no-client-certs", "address", "also", "archive", "port", "client-port",
+		"forward-port", "sentinel-port", "shards", "copies", "from", "instance", allowOneCopyFlag,
+	} {
 		cmd.MarkFlagsMutuallyExclusive("add", "update", inherited)
 	}
 	cmd.MarkFlagsMutuallyExclusive("add", "update", "encrypt-archive")

@@ -118,8 +118,10 @@ The removal is refused (exit code 5) if NODE is the active, another node is leav
 are reachable, or the cluster would lose its ability to fail over, as it does with two data nodes
 unless sync.policy is shrink. Without that policy, the last standby can leave only if no other node
 remains, or after replctl promote --sync 0.`,
-		Example: "  replctl node remove d --plan\n  replctl node remove d\n  replctl node remove b --without-failover     # leaves a single node",
-		Args:    cobra.ExactArgs(1),
+		Example: `  replctl node remove d --plan
+  replctl node remove d
+  replctl node remove b --without-failover     # leaves a single node`,
+		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Node = args[0]
 			if done, err := a.removeIdleMachine(cmd.Context(), req); done || err != nil {

@@ -23,8 +23,10 @@ configuration. No file changes on the other nodes.
 
 NODE is seeded, joins the sync set, and finally gets its vote, at which point the command returns.
 You can interrupt or repeat the command. To undo it, run replctl node remove.`,
-		Example: "  replctl node add d --addr 192.0.2.14:7600 --plan\n  replctl node add d --addr 192.0.2.14:7600\n  replctl node add c     # at its previous address",
-		Args:    cobra.ExactArgs(1),
+		Example: `  replctl node add d --addr 192.0.2.14:7600 --plan
+  replctl node add d --addr 192.0.2.14:7600
+  replctl node add c     # at its previous address`,
+		Args: cobra.ExactArgs(1),
 	})
 }
 

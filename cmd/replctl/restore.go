@@ -176,7 +176,8 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 		"With --in-place, this GIVES UP the group's acknowledged writes after the recovery target. "+
 		"The contents of DIR move to DIR.before-TIME, or to DIR/before-TIME if DIR is a volume")
 	p.BoolVar(&o.InPlace, "in-place", false, "restore the running cluster, or one group, under its own name")
-	p.StringSliceVar(&own.Members, "members", nil, "with --in-place, a shard's `nodes`, such as a,b,c; a witness is NODE:witness (default: its current members)")
+	p.StringSliceVar(&own.Members, "members", nil, "with --in-place, a shard's `nodes`, such as a,b,c; "+
+		"a witness is NODE:witness (default: its current members)")
 	p.BoolVar(&own.Alone, "alone", false, "with --in-place, serve at once, although writes have a single copy until a standby is added")
 	p.StringSliceVar(&own.GiveUp, "give-up", nil,
 		"with --in-place or --whole-cluster, lose the writes that only these `nodes` have")

@@ -112,7 +112,7 @@ func testShrinkBesideUnseededNode(t *testing.T) {
 	c.expectShrinks(false)
 }
 
-// R41: no removal lowers k to 0 or starts to shrink by itself, and each refusal has a way out.
+// R41: no removal lowers k to 0 or starts to shrink unasked, and each refusal has a way out.
 func TestRemovalKeepsTwoCopies(t *testing.T) { bubble.Test(t, testRemovalKeepsTwoCopies) }
 func testRemovalKeepsTwoCopies(t *testing.T) {
 	c, a := withWitness(t, withPolicy(settings.PolicyBlock), "a", "b", "c")

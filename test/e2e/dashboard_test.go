@@ -43,7 +43,8 @@ func TestDashboard(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Web: true})
 	active, _ := c.WaitActive(0, time.Minute)
 	dir, addr := t.TempDir(), cluster.FreeAddr(t)
-	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%s]\nscrape_configs:\n  - job_name: repld\n    static_configs: [{targets: [%s, %s, %s]}]\n",
+	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%s]\n"+
+		"scrape_configs:\n  - job_name: repld\n    static_configs: [{targets: [%s, %s, %s]}]\n",
 		rules, c.Node("a").Web, c.Node("b").Web, c.Node("c").Web)
 	if err := os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ var memberRunbooks = []runbook{
 		a.doRest(add)
 		a.awaitRedundancy()
 		a.doRest(s.section("Remove a node"))
-		<-d.node.Done() // it stops by itself
+		<-d.node.Done() // a removed node exits
 		d.must("mv /var/lib/repld /var/lib/repld.removed")
 		d.launch()
 		a.do(s.section("Add a removed node again").says("replctl node add d"))

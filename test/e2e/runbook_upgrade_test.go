@@ -171,7 +171,7 @@ func (u *pairUpgrade) convertWitness() {
 	next := func() string { return page.next("192.0.2.13", hostAddresses["w"]) }
 	u.a.do(next())
 	u.enter(u.a, next())
-	<-w.node.Done() // a removed node stops by itself
+	<-w.node.Done() // a removed node exits
 	w.do(strings.TrimPrefix(next(), "systemctl stop repld && "))
 	w.install("c")
 	w.launch()

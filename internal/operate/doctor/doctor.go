@@ -427,7 +427,8 @@ func (e *diagnosis) checkTakeOver() {
 			if f.Paused.Reason == admin.QuorumPauseReason {
 				fix = admin.QuorumPauseRemedy
 			}
-			e.addFinding("", "paused", fix, "automatic failover is paused since %s: %s", f.Paused.Since.UTC().Format(time.RFC3339), cmp.Or(f.Paused.Reason, "no reason was given"))
+			e.addFinding("", "paused", fix, "automatic failover is paused since %s: %s",
+				f.Paused.Since.UTC().Format(time.RFC3339), cmp.Or(f.Paused.Reason, "no reason was given"))
 			return
 		}
 	}
