@@ -1,6 +1,0 @@
-package snapshot
-
-// Held is the former name of [PinnedCheckpoint].
-//
-// Deprecated: Use [PinnedCheckpoint].
-type Held = PinnedCheckpoint
