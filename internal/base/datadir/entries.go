@@ -153,7 +153,7 @@ var Entries = []Entry{
 	{OfGroup, KeyRestore, Directory, Ignored, MovedAside, InUse,
 		"The earlier state of a running `restore --keys`"},
 	{OfGroup, IncomingBackup, Directory, Ignored, MovedAside, Listed,
-		"A backup that release 0.7.0 or earlier was downloading"},
+		"A backup that an earlier release was downloading"},
 	{OfGroup, Diverged, Directory, Ignored, MovedAside, Listed,
 		"Records that were removed from the log (R9)"},
 	{OfGroup, SeededFromArchive, Marker, Ignored, MovedAside, NoValues,
