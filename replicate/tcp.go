@@ -17,6 +17,9 @@ func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
 // dialHedged starts a new attempt every dialHedgeDelay, returns the result of the first that
 // finishes, and cancels the others. Linux retransmits a SYN only after one second, so a single
 // attempt made during an outage could take up to a second longer than the outage.
+//
+// It differs from the clients' discovery.RacingDialer, which tries each address of a name once and
+// goes on after a failure. Here all attempts go to the same peer, so the first refusal is final.
 func dialHedged(ctx context.Context, attempt func(context.Context) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	type result struct {

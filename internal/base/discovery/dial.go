@@ -12,6 +12,9 @@ const dialStagger = 100 * time.Millisecond
 
 // RacingDialer connects to the first address of a DNS name that accepts (R39). A net.Dialer alone
 // waits at least 2 s for a silent address, which is longer than a failover.
+//
+// The addresses are different nodes, so each is tried once, and one that refuses does not end the
+// dial. Package replicate has its own dialer, which repeats attempts to one node until it answers.
 type RacingDialer struct {
 	Lookup func(ctx context.Context, host string) ([]string, error)
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
