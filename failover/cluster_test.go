@@ -102,7 +102,7 @@ func (n *memNode) FencePeers(ctx context.Context, e wal.Epoch, candidate string,
 	return n.Survey(ctx)
 }
 
-func (n *memNode) FastForward(_ context.Context, _ string, to wal.Position, _ func(string)) error {
+func (n *memNode) FastForward(_ context.Context, _ string, to wal.Position) error {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	n.end = to

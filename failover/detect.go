@@ -512,13 +512,3 @@ func (d *Detector) Suspects() (nodes []string) {
 	slices.Sort(nodes)
 	return nodes
 }
-
-// Exposure returns the number of records that a promotion without the old active's log may lose, as
-// far as this node knows: those after have that the active had when it was last seen.
-func (d *Detector) Exposure(have wal.LSN) uint64 {
-	seen := max(d.self.Seen, have)
-	if p := d.peers[d.self.Holder]; p != nil {
-		seen = max(seen, p.beat.End)
-	}
-	return uint64(seen - have)
-}

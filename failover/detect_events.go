@@ -110,9 +110,6 @@ type Vote struct {
 // Self is the state of the local node, as the detector needs it.
 type Self struct {
 	Beat
-	// Seen is the highest LSN that the active is known to have assigned, from its heartbeats or its
-	// log.
-	Seen wal.LSN
 	// Away lists the voters that an operator has declared lost and that have not returned.
 	// Elections do not count them.
 	Away []string

@@ -22,9 +22,9 @@ type Host interface {
 	// persisted before the call. A node that refuses reports its own epoch instead.
 	FencePeers(ctx context.Context, epoch wal.Epoch, candidate string, next wal.SyncSet) []Answer
 	// FastForward copies records from the node from until the local log is durable up to the given
-	// position. Each call to progress restarts the timeout. FastForward is not called if this node
-	// has the most advanced log.
-	FastForward(ctx context.Context, from string, to wal.Position, progress func(string)) error
+	// position. The runner restarts the timeout while the heartbeats show that the copy advances.
+	// FastForward is not called if this node has the most advanced log.
+	FastForward(ctx context.Context, from string, to wal.Position) error
 	// StartEpoch starts the log writer, appends the epoch-start record and returns its LSN once it
 	// is committed. If start.CutAt is set, it first quarantines (R9) and truncates the log after
 	// start.Previous, and appends the records up to CutAt again after the epoch-start record. On

@@ -105,7 +105,7 @@ func (j *jobs) startLogJob(a Action) {
 	case FastForward:
 		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event {
 			defer j.watchCatchUp(ctx, a.Attempt, j.r.Epoch(), []string{a.From})()
-			return FastForwardDone{Attempt: a.Attempt, Err: h.FastForward(ctx, a.From, a.To, j.progressFunc(a.Attempt))}
+			return FastForwardDone{Attempt: a.Attempt, Err: h.FastForward(ctx, a.From, a.To)}
 		})
 	case StartEpoch:
 		j.spawnWithLogLock(a.Attempt, func(ctx context.Context) Event { return j.startEpoch(ctx, a) })

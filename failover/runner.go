@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/quiesce"
 	"repld/wal"
 )
 
@@ -25,7 +26,7 @@ type RunnerOptions struct {
 	Next   func() wal.SyncSet
 	Bounds StepTimeouts     // timeout of each step
 	Tick   time.Duration    // resolution of the timeouts, default 100 ms
-	Bell   *ActivitySignal  // the group's activity signal; nil never quiesces
+	Bell   *quiesce.Signal  // the group's activity signal; nil never quiesces
 	Now    func() time.Time // timestamps the token for display; default time.Now
 	Logger *slog.Logger     // default discards
 	// SaveFirstEpoch durably stores what the Host reports as [Answer.FirstEpoch]. Without it, a

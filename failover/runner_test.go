@@ -57,8 +57,8 @@ func (h *fakeHost) FencePeers(ctx context.Context, e wal.Epoch, _ string, next w
 	_ = h.run(ctx, "fence", nil)
 	return h.answers(e, next)
 }
-func (h *fakeHost) FastForward(ctx context.Context, _ string, _ wal.Position, progress func(string)) error {
-	return h.run(ctx, "fast-forward", progress)
+func (h *fakeHost) FastForward(ctx context.Context, _ string, _ wal.Position) error {
+	return h.run(ctx, "fast-forward", nil)
 }
 func (h *fakeHost) StartEpoch(ctx context.Context, s wal.EpochStart) (wal.LSN, error) {
 	return s.Previous.LSN + 1, h.run(ctx, "start", nil)

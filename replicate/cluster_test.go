@@ -260,7 +260,7 @@ func pair(t testing.TB, change func(node string, s *SenderOptions, r *ReceiverOp
 	for _, name := range names {
 		n := nodes[name]
 		n.mesh = net.start(name, names...)
-		n.mesh.Handle(KindLog, n.sender.Serve)
+		n.mesh.Handle("log", n.sender.Serve)
 	}
 	waitConnected(t, nodes["a"].mesh, "b")
 	waitConnected(t, nodes["b"].mesh, "a")
@@ -269,7 +269,7 @@ func pair(t testing.TB, change func(node string, s *SenderOptions, r *ReceiverOp
 
 // follow runs n's receiver once against source and returns its result.
 func (n *testNode) follow(ctx context.Context, source string, p StreamPurpose, until wal.Position) error {
-	s, err := n.mesh.Open(ctx, source, KindLog, "g")
+	s, err := n.mesh.Open(ctx, source, "log", "g")
 	if err != nil {
 		return err
 	}

@@ -81,18 +81,6 @@ func (r *CommitRule) Forget(standby string) { delete(r.acks, standby) }
 // Committed returns the highest committed LSN. It never decreases.
 func (r *CommitRule) Committed() wal.LSN { return r.committed }
 
-// AckedBy returns how many standbys have acked lsn, whether or not they are in the sync set. The
-// WAIT command reports this number.
-func (r *CommitRule) AckedBy(lsn wal.LSN) int {
-	n := 0
-	for name, a := range r.acks {
-		if name != r.self && a.lsn >= lsn {
-			n++
-		}
-	}
-	return n
-}
-
 // Knows reports whether standby has acknowledged the set in force.
 func (r *CommitRule) Knows(standby string) bool { return r.acks[standby].sync >= r.set.Version }
 

@@ -73,8 +73,11 @@ func TestCommitRuleForget(t *testing.T) {
 	if r.Committed() != 10 {
 		t.Fatalf("committed %d, want 10: it never falls, and 5 does not add", r.Committed())
 	}
-	if r.AckedBy(10) != 0 || r.AckedBy(5) != 1 {
-		t.Fatalf("acked by %d and %d", r.AckedBy(10), r.AckedBy(5))
+	r.Acked("b", 30, 1)
+	r.Forget("b")
+	r.Durable(30)
+	if r.Committed() != 20 {
+		t.Fatalf("committed %d, want 20: the ack of 30 was forgotten", r.Committed())
 	}
 }
 

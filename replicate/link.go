@@ -3,7 +3,6 @@ package replicate
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 )
 
@@ -24,16 +23,7 @@ func (m *Mesh) HandleLink(kind string, fn func(peer PeerInfo, c net.Conn)) {
 	m.links[kind] = fn
 }
 
-// DialLink opens a link of the given kind to a peer. The caller must close it.
-func (m *Mesh) DialLink(ctx context.Context, peer, kind string) (net.Conn, error) {
-	p := m.peer(peer)
-	if p == nil {
-		return nil, fmt.Errorf("%w: %q", ErrUnknownPeer, peer)
-	}
-	return m.DialAt(ctx, peer, kind, p.config.Load().Links()[0])
-}
-
-// DialAt is like DialLink, but dials the given address.
+// DialAt opens a link of the given kind to a peer at addr. The caller must close it.
 func (m *Mesh) DialAt(ctx context.Context, peer, kind, addr string) (net.Conn, error) {
 	c, _, err := m.dialConn(ctx, addr, peer, kind)
 	return c, err

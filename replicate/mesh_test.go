@@ -227,12 +227,12 @@ func TestMeshServesHTTP(t *testing.T) {
 			fmt.Fprint(w, "to ", r.Context().Value(http.LocalAddrContextKey) != nil)
 		}),
 	}
-	l := b.Listener(KindAPI)
+	l := b.Listener("api")
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(l) }()
 	waitConnected(t, a, "b")
 	tr := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-		return a.Open(ctx, strings.TrimSuffix(addr, ":80"), KindAPI, "")
+		return a.Open(ctx, strings.TrimSuffix(addr, ":80"), "api", "")
 	}}
 	for range 3 {
 		resp, err := (&http.Client{Transport: tr}).Get("http://b/status")

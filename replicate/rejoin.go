@@ -143,7 +143,7 @@ func (f *receiverStream) handleManifest(ctx context.Context, b []byte) error {
 	seed := &SeedStatus{ID: m.ID}
 	f.r.updateStatus(func(s *ReceiverStatus) { s.Seeding = seed })
 	f.snap.OnChecked(func(n int) { f.r.updateStatus(func(*ReceiverStatus) { seed.Checked += int64(n) }) })
-	have, err := f.snap.BeginContext(ctx, m)
+	have, err := f.snap.Begin(ctx, m)
 	if err != nil {
 		return fmt.Errorf("begin snapshot %s: %w", m.ID, err)
 	}

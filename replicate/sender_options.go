@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"repld/internal/base/quiesce"
 	"repld/snapshot"
 	"repld/wal"
 )
@@ -51,7 +52,7 @@ type SenderOptions struct {
 	Heartbeat time.Duration
 	// Bell is the group's activity signal. Heartbeats are 2 s apart while the group is quiesced
 	// (default: never quiesced).
-	Bell *ActivitySignal
+	Bell *quiesce.Signal
 	// CommitDelay is how long a new committed LSN may wait to be piggybacked on a frame (default 2
 	// ms).
 	CommitDelay time.Duration

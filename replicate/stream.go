@@ -10,15 +10,6 @@ import (
 	"github.com/hashicorp/yamux"
 )
 
-// Built-in stream kinds. Users of the Mesh may add others.
-const (
-	// KindLog carries frames and snapshots: Receiver on the side that opens it, Sender on the
-	// other.
-	KindLog = "log"
-	// KindAPI carries HTTP between nodes.
-	KindAPI = "api"
-)
-
 // Stream is one stream of a session. Only one goroutine may write to it at a time.
 //
 // A failed write closes the whole session, because yamux can report failure for bytes that still

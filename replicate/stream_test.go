@@ -65,7 +65,7 @@ func corruptedBytes(t *testing.T, sealed bool) {
 	a, b := newTestNode(t, "a", nil), newTestNode(t, "b", nil)
 	for _, n := range []*testNode{a, b} {
 		n.mesh = tn.start(n.name, "a", "b")
-		n.mesh.Handle(KindLog, n.sender.Serve)
+		n.mesh.Handle("log", n.sender.Serve)
 	}
 	waitConnected(t, b.mesh, "a")
 	a.activate(1, set(1, 1, "b"))
@@ -299,7 +299,7 @@ func TestNewestStreamWins(t *testing.T) {
 	go func() { first <- b.follow(context.Background(), "a", Follow, wal.Position{}) }()
 	b.waitDurable(a.write(1))
 	ctx, cancel := context.WithCancel(context.Background())
-	s, err := b.mesh.Open(ctx, "a", KindLog, "g")
+	s, err := b.mesh.Open(ctx, "a", "log", "g")
 	must(t, err)
 	other, err := NewReceiver(b.receiver.o) // as if the process did not know of the first
 	must(t, err)

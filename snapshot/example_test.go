@@ -1,6 +1,7 @@
 package snapshot_test
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -22,7 +23,7 @@ func ExampleReceiver() {
 	}
 	fs := vfs.NewMem()
 	r := snapshot.NewReceiver(fs, "incoming")
-	have, err := r.Begin(m)
+	have, err := r.Begin(context.Background(), m)
 	fmt.Println("have", len(have), err)
 	w, err := r.File("000005.sst")
 	if err != nil {

@@ -106,7 +106,7 @@ func TestNames(t *testing.T) {
 			t.Errorf("name %q: %v, want ErrManifest", name, err)
 		}
 		r := NewReceiver(nil, "incoming") // a nil file system: it must not be touched
-		if _, err := r.Begin(m); !errors.Is(err, ErrManifest) {
+		if _, err := r.Begin(t.Context(), m); !errors.Is(err, ErrManifest) {
 			t.Errorf("name %q: Begin: %v, want ErrManifest", name, err)
 		}
 	}

@@ -65,13 +65,9 @@ func (r *Receiver) Stop() {
 
 // Begin starts or resumes the transfer of a snapshot. It returns the sizes of the files that are
 // already complete and match the manifest, and removes everything else from the directory. It
-// returns ErrNoSpace, and removes the directory, if the other files do not fit on the disk.
-func (r *Receiver) Begin(m Manifest) (have map[string]int64, err error) {
-	return r.BeginContext(context.Background(), m)
-}
-
-// BeginContext is like Begin, but stops checking the existing files when ctx is done.
-func (r *Receiver) BeginContext(ctx context.Context, m Manifest) (have map[string]int64, err error) {
+// returns ErrNoSpace, and removes the directory, if the other files do not fit on the disk. It
+// stops checking the existing files when ctx is done.
+func (r *Receiver) Begin(ctx context.Context, m Manifest) (have map[string]int64, err error) {
 	if err := m.validate(); err != nil {
 		return nil, err
 	}

@@ -33,7 +33,7 @@ func (p fileContents) manifest(id string) Manifest {
 func begin(t *testing.T, fs vfs.FS, m Manifest) (*Receiver, map[string]int64) {
 	t.Helper()
 	r := NewReceiver(fs, "g/incoming")
-	have, err := r.Begin(m)
+	have, err := r.Begin(t.Context(), m)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -309,7 +309,7 @@ func TestInstallCrash(t *testing.T) {
 		}
 		crash := &crashingFS{FS: fs, mem: fs, rng: rng, at: int(seed)}
 		r := NewReceiver(crash, "g/incoming")
-		if have, err := r.Begin(abc.manifest("new")); err != nil {
+		if have, err := r.Begin(t.Context(), abc.manifest("new")); err != nil {
 			t.Fatal(err)
 		} else {
 			sendAll(t, r, abc, have)

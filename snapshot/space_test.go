@@ -34,7 +34,7 @@ func TestTransferNeedsSpace(t *testing.T) {
 			t.Fatalf("with %d bytes free: got %v, want %v, and the files only then", free, err, want)
 		}
 	}
-	start := func() error { _, err := r.Begin(files.manifest("s1")); return err }
+	start := func() error { _, err := r.Begin(t.Context(), files.manifest("s1")); return err }
 	file := func(name string) func() error {
 		return func() error { return errors.Join(send(r, name, files[name]), r.Wait()) }
 	}

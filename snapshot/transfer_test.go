@@ -82,7 +82,7 @@ func transfer(t *testing.T, s *snapshot.Snapshot, r *snapshot.Receiver, limit in
 	if err != nil {
 		t.Fatal(err)
 	}
-	have, err := r.Begin(m)
+	have, err := r.Begin(t.Context(), m)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/failover"
+	"repld/internal/base/quiesce"
 )
 
 // Stream kinds passed to Options.Dial and Store.Handle.
@@ -51,7 +52,7 @@ type Options struct {
 	OnFatal func(error)
 	// Bell is the group's activity signal. While the group is quiesced, the leader sends fewer
 	// messages. If Bell is nil, the group never quiesces.
-	Bell *failover.ActivitySignal
+	Bell *quiesce.Signal
 
 	Election   time.Duration // election timeout, default 600 ms
 	Timeout    time.Duration // timeout of Load and CompareAndSet, default 10 s
