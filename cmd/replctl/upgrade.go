@@ -16,15 +16,13 @@ import (
 const finalizeHelp = `Finalize switches a group to the latest state version, after all nodes have been upgraded. Until
 then repld writes only what the previous release can read, so that you can downgrade.
 
-Version 3 adds fast ranks and offsets in large collections, partial updates of large strings, and
-the size limit. Existing collections are converted in the background; replctl status shows the
-progress. With version 4, LTRIM, XTRIM and ZREMRANGEBY* remove large ranges in the background,
-and the group can store replicated users. Version 5 allows JSON documents, and members and fields
-above 64 KiB. Version 6 makes the pushes, pops and scripts that a standby forwards cheaper.
+This release and the previous one have the same latest version. An active of this release switches
+an older state to it by itself, so the command changes something only on an active of the previous
+release. Existing collections are converted in the background; replctl status shows the progress.
 
-This cannot be undone: older releases refuse the data and all later backups. The command is refused
-unless every data node is connected and upgraded. It cannot check log-shipping standbys, so upgrade
-them first. It is safe to repeat.`
+This cannot be undone: releases without that version refuse the data and all later backups. The
+command is refused unless every data node is known to read it. It cannot check log-shipping
+standbys, so upgrade them first. It is safe to repeat.`
 
 func (a *app) upgradeCmd() *cobra.Command {
 	cmd := &cobra.Command{

@@ -84,7 +84,7 @@ type Txn struct {
 	size      byteCounter
 	work      txnWork
 
-	version    byte // the state version after the record; 0 before version 3
+	version    byte // the state version after the record
 	raises     bool // layout.VersionRow is to be added if the record has effects
 	conversion bool // see MarkConversion
 
@@ -362,7 +362,7 @@ func (t *Txn) Commit(lsn wal.LSN) {
 	t.runAppendHooks(lsn)
 	q.overlay.add(lsn, t.payload.Buf, t.cleared, t.changes, t.rows)
 	q.overlay.results.add(lsn, t.results)
-	q.next, q.formatV2, q.mapping = t.next, q.formatV2 || t.formatV2, t.mapping
+	q.next, q.mapping = t.next, t.mapping
 	q.version = t.version
 	for _, c := range t.counts {
 		q.keys[c.Keyspace] = c.Keys

@@ -11,7 +11,7 @@ const rowCostBytes = 192
 // compactIfWasteful drops the superseded operations of the payload once they outweigh the others. A
 // script writes a meta row or an index node with each command, but only the last version counts.
 func (t *Txn) compactIfWasteful() {
-	if t.superseded < minCompactedBytes || !(t.formatV2 || t.q.formatV2) {
+	if t.superseded < minCompactedBytes {
 		return
 	}
 	if kept := t.payload.Len() - t.superseded; t.superseded < kept+rowCostBytes*t.changedRowCount() {

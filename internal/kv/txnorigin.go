@@ -29,10 +29,9 @@ func (t *Txn) MarkPublished(c layout.Channel) { t.addOrigin(c.Note()) }
 // MarkPublishedAnywhere is like [Txn.MarkPublished] for more channels than a record should name.
 func (t *Txn) MarkPublishedAnywhere() { t.addOrigin([]byte{layout.NotePublished}) }
 
-// addOrigin adds a note that changes no effect. No note is worth the first KindEffects2 record of
-// a state, which would end the possibility of a downgrade.
+// addOrigin adds a note that changes no effect.
 func (t *Txn) addOrigin(note []byte) {
-	t.formatV2 = t.formatV2 || t.q.formatV2
+	t.formatV2 = true
 	if n := len(t.origins); n == 0 || !bytes.Equal(t.origins[n-1], note) {
 		t.origins = append(t.origins, note)
 	}

@@ -21,7 +21,6 @@ const (
 	Memory
 	DataSize
 	DiskSpace
-	StateVersion
 	DocumentSize
 	DocumentDepth
 	PathWork
@@ -43,7 +42,6 @@ var descriptions = [limitCount]struct{ name, remedy string }{
 	Memory:           {"limits.memory", "raise it, or split the write"},
 	DataSize:         {"limits.size", "raise it, or delete keys"},
 	DiskSpace:        {"disk.reserve", "free up disk space"},
-	StateVersion:     {"state_version", "upgrade all nodes, then run replctl upgrade finalize"},
 	DocumentSize:     {"document_size", "split the document into several keys"},
 	DocumentDepth:    {"document_depth", "nest the document less deeply"},
 	PathWork:         {"path_work", "use a more specific path"},

@@ -43,7 +43,7 @@ func New(o Options) *Driver {
 
 // Job returns the job for a background.Scheduler.
 func (d *Driver) Job() background.Job {
-	// Converts existing data to the new format after an upgrade is finalized.
+	// Converts existing data to the new format after the state version was raised.
 	return background.Job{Name: "conversion", Step: d.step, AlarmAfter: alarmAfter}
 }
 

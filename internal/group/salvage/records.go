@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"repld/internal/archive"
-	"repld/internal/kv"
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
@@ -20,12 +19,6 @@ import (
 // locateSuffix checks that the suffix branches off this node's history, and that all of that can be
 // read from there on. It sets s.shared and s.unmarked.
 func (s *job) locateSuffix(ctx context.Context) error {
-	if _, err := s.runTxn(ctx, func(t *kv.Txn) error {
-		s.unmarked = t.FormatVersion() < layout.PositionVersion4
-		return nil
-	}); err != nil {
-		return err
-	}
 	err := s.compareHistory(ctx)
 	switch {
 	case errors.Is(err, archive.ErrHistory), errors.Is(err, wal.ErrGap):
@@ -69,6 +62,7 @@ func (s *job) compareHistory(ctx context.Context) error {
 	next, stop := iter.Pull(s.suffixWrites(ctx, &suffixErr))
 	defer stop()
 	var start wal.EpochStart
+	var first wal.Record // the first write of the suffix
 	return s.o.History.Frames(ctx, end.LSN)(fork, func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
 			if r.Kind == wal.KindEpochStart && r.LSN == fork.LSN+1 {
@@ -78,6 +72,9 @@ func (s *job) compareHistory(ctx context.Context) error {
 				return nil
 			}
 			old, ok := next()
+			if ok && first.Payload == nil {
+				first = wal.Record{Kind: old.Kind, Payload: bytes.Clone(old.Payload)}
+			}
 			carried := old.epoch == f.Epoch || uint64(s.shared) < start.Carried
 			if ok && carried && bytes.Equal(old.Payload, r.Payload) {
 				s.shared++
@@ -85,10 +82,21 @@ func (s *job) compareHistory(ctx context.Context) error {
 				stop()
 			}
 			origin, err := layout.ReadOrigin(r)
-			s.unmarked = s.unmarked || origin.Version != 0 && origin.Version <= layout.PositionVersion4
+			s.unmarked = s.unmarked || mayLackNotes(first, origin.Version)
 			return cmp.Or(err, suffixErr)
 		})
 	})
+}
+
+// mayLackNotes reports whether a suffix may begin below state version 4, given its first write and
+// a version to which the history was raised after the fork, or 0. A raise does not say from which
+// version, so each one counts that can start below 4, unless the suffix begins with its own.
+func mayLackNotes(first wal.Record, raisedTo int) bool {
+	if raisedTo == 0 || raisedTo > layout.PositionVersion6 {
+		return false
+	}
+	origin, err := layout.ReadOrigin(first)
+	return err != nil || origin.Version < layout.PositionVersion4
 }
 
 // eachRecord reads the records of the suffix that the new history lacks.

@@ -47,8 +47,8 @@ type job struct {
 	// inOtherRange is set while a record before suffix.from is read. Its changes are skipped like
 	// those of --except.
 	inOtherRange bool
-	// unmarked is set if the state was below version 4 where the histories diverged. The suffix may
-	// then lack the notes of layout.Origin.
+	// unmarked is set if the suffix may begin below state version 4. It may then lack the notes of
+	// layout.Origin.
 	unmarked bool
 
 	// These fields are set by prescanSuffix.

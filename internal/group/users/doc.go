@@ -5,7 +5,7 @@
 // Each user is a row of the state (layout.SectionUser) with ACL rules whose passwords are hashes. A
 // change is an ordinary record, so users are in digests, snapshots, backups and the archive, and go
 // back with a restore or a point-in-time promotion. No flush removes them, and salvage does not
-// reapply them. They need state version 4, which release 0.3.0 refuses.
+// reapply them.
 //
 // No node takes users from its own rows, because a standby may be behind by any amount. The active
 // ([Authority]) reads them from its applied state, and every node ([Holder]) gets them from there

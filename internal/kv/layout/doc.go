@@ -80,7 +80,7 @@
 // go by these flags, so the forms of both versions can coexist. Version 4 is a later value of that
 // row. It admits FlagRemoved, the rows NameRemoved, 07 'r' and 07 'u', and NoteRemoved. Version 5
 // admits FlagLongMembers, NoteMember, TypeModule and ModulesSetting. Version 6 admits results with
-// a request. [Entry.MinVersion] gives the version that a key needs.
+// a request.
 //
 // # Effects
 //

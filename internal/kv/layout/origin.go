@@ -11,8 +11,8 @@ import (
 // change no effect, may repeat, and have no order. A database is the one that the command selected,
 // before any later SWAPDB of the record. Readers ignore bytes after the last field of fixed size.
 //
-// The notes are written in every state that admits KindEffects2, but their absence means something
-// only from state version 4 on. Another note that salvage relies on needs another state version.
+// The absence of a note means something only from state version 4 on. Another note that salvage
+// relies on needs another state version.
 const (
 	// NoteExpiry marks a record that removes expired or unreferenced data.
 	NoteExpiry = 'x'

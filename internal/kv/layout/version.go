@@ -6,22 +6,6 @@ import "fmt"
 // class survives FLUSHALL, and older releases reject its unknown sections with ErrVersion.
 const VersionRow = "\x07v"
 
-// MinVersion returns the lowest value of VersionRow with which a state may hold the entry, or 0 if
-// it needs no such row. Every type or flag that a state version adds has its case here.
-func (e Entry) MinVersion() int {
-	switch {
-	case e.Type == TypeString || len(e.Value) == 0:
-		return 0
-	case e.Type == TypeModule, e.Value[0]&FlagLongMembers != 0:
-		return PositionVersion5
-	case e.Value[0]&FlagRemoved != 0:
-		return PositionVersion4
-	case e.Value[0]&FlagSparse != 0:
-		return PositionVersion3
-	}
-	return 0
-}
-
 func (op Operation) checkVersion() error {
 	switch {
 	case op.Kind != KindSet || len(op.Value) != 1:

@@ -57,7 +57,6 @@ func TestRefusals(t *testing.T) {
 			s.Sources[1].StateVersion = 5
 			s.Targets[0].StateVersion, s.Targets[1].StateVersion, s.Targets[2].StateVersion = 5, 5, 5
 		}, "g4 of new needs state version 5"},
-		{"target of 0.5.0", func(s *protocol.Status) { s.Sources[1].StateVersion = 4 }, ""},
 		{"functions", func(s *protocol.Status) { s.Sources[1].Shared = 7 }, "groups g1 and g2 of old differ"},
 		{"replicated users", func(s *protocol.Status) { s.Sources[1].Logins.Replicated = true }, "set client.replicated_users"},
 		{"size limit", func(s *protocol.Status) {

@@ -1,0 +1,37 @@
+package writes
+
+import (
+	"time"
+
+	"repld/internal/kv"
+)
+
+// RaiseOlderState appends a record that raises the state to [kv.MinWriteVersion], if an earlier
+// release has left it below. It must be called between [Sequencer.StartEpoch] and
+// [Sequencer.AdmitWrites], so that the record precedes every write of the epoch.
+//
+// It does not wait for the commit. Like the start of the epoch, the record changes no key and is
+// small, so it is also written if the sequencer is frozen, or the disk or the size limit is full.
+func (s *Sequencer) RaiseOlderState(now time.Time) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.gate == gateClosed || !s.mu.overlay.NeedsRaise() {
+		return nil
+	}
+	t := s.mu.overlay.Begin(now)
+	defer t.Abort()
+	if err := t.RaiseFormatTo(kv.MinWriteVersion); err != nil {
+		return err
+	}
+	if err := t.CountBytes(); err != nil {
+		return err
+	}
+	effects := t.EffectParts()
+	lsn, err := s.mu.batch.append(t.RecordKind(), effects)
+	if err != nil {
+		return err
+	}
+	t.Commit(lsn)
+	s.quiescence.Wake()
+	return nil
+}
