@@ -16,6 +16,7 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
+	"repld/test/golden/oldrows"
 	"repld/test/support/testenv"
 	"repld/wal"
 )
@@ -44,6 +45,16 @@ func newStateWith(t *testing.T, seed uint64, o kv.Options) *state {
 		t.Fatal(err)
 	}
 	s.seq = s.store.NewEvaluator()
+	return s
+}
+
+// newOldState returns a state that has a frame of package oldrows.
+func newOldState(t *testing.T, seed uint64, name string) *state {
+	s, f := newState(t, seed), oldrows.Frame(t, name)
+	if err := s.store.Apply([]*wal.Frame{f}); err != nil {
+		t.Fatal(err)
+	}
+	s.seq, s.end = s.store.NewEvaluator(), f.End()
 	return s
 }
 
@@ -131,9 +142,6 @@ func forEachSeed(t *testing.T, seeds uint64, fn func(s *state, words int)) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			s := newState(t, seed)
-			if seed%2 == 0 {
-				s.write((*kv.Txn).RaiseFormat)
-			}
 			fn(s, []int{6, 30, 400}[seed%3])
 			s.finish()
 		})

@@ -23,8 +23,9 @@ type indexModel interface {
 	compare(s *state) error // at a random rank
 }
 
-// runIndexModel grows a collection to size, changes it, and empties it. If convert is set, it grows
-// at state version 2 and is converted between the changes. It returns the highest level of a root.
+// runIndexModel grows a collection to size, changes it, and empties it. If convert is set, it
+// comes from state version 2 and is converted between the changes. It returns the highest level of
+// a root.
 func runIndexModel(s *state, m indexModel, x *countIndex, size int, convert bool) (level byte) {
 	records := 0
 	step := func(growPercent int) {
@@ -47,8 +48,8 @@ func runIndexModel(s *state, m indexModel, x *countIndex, size int, convert bool
 			}
 		}
 	}
-	if !convert {
-		s.write((*kv.Txn).RaiseFormat)
+	if convert {
+		s.edit(m, 100, func(int) error { return m.compare(s) })
 	}
 	for m.Len() < size {
 		step(95)
@@ -147,8 +148,13 @@ func TestZSetIndex(t *testing.T) {
 		}
 	})
 	t.Run("converted", func(t *testing.T) {
-		m := &zsetModel{score: func(s *state) float64 { return s.NormFloat64() }}
-		runIndexModel(newState(t, 2), m, &m.index, 2000, true)
+		m := &zsetModel{score: func(s *state) float64 { return 1000 + 500*s.NormFloat64() }}
+		m.want = make([]ScoredMember, 2000)
+		for i := range m.want {
+			score := i * 7919 % 2000
+			m.want[score] = ScoredMember{formatInt(i), float64(score)}
+		}
+		runIndexModel(newOldState(t, 2, "zset"), m, &m.index, 2000, true)
 	})
 }
 
@@ -218,7 +224,10 @@ func TestListIndex(t *testing.T) {
 	})
 	t.Run("converted", func(t *testing.T) {
 		m := new(listModel)
-		runIndexModel(newState(t, 4), m, &m.index, 1500, true)
+		for i := range 1500 {
+			m.want = append(m.want, formatInt(i))
+		}
+		runIndexModel(newOldState(t, 4, "list"), m, &m.index, 1500, true)
 	})
 	t.Run("renumbered", func(t *testing.T) {
 		s := newState(t, 5)

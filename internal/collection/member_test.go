@@ -196,31 +196,6 @@ func TestLongFieldsDifferFromTheirDigestsAndExpire(t *testing.T) {
 	s.finish()
 }
 
-func TestLongMemberNeedsFinalizedUpgrade(t *testing.T) {
-	s := newState(t, 1)
-	s.write(func(x *kv.Txn) error { return x.RaiseFormatTo(layout.PositionVersion4) })
-	var set Set
-	s.edit(&set, 1, func(int) error {
-		if _, err := set.Add(longMember(1)); !errors.Is(err, kv.ErrNotFinalized) {
-			t.Errorf("a long member in version 4: %v", err)
-		}
-		_, err := set.Add(longMember(""))
-		return err
-	})
-	x := s.seq.Begin(t0)
-	name := set.memberRowName(layout.NameMember, longMember(1))
-	if err := x.SetRow(key, set.id, name, nil); !errors.Is(err, kv.ErrNotFinalized) {
-		t.Errorf("the copy of a long member's row in version 4: %v", err)
-	}
-	x.Abort()
-	s.write((*kv.Txn).RaiseFormat)
-	s.edit(&set, 2, func(i int) error { _, err := set.Add(longMember(strings.Repeat("1", i))); return err })
-	if set.Len() != 2 {
-		t.Errorf("%d members, want 2", set.Len())
-	}
-	s.finish()
-}
-
 // A record names the long members that it removes, or its readers refuse to guess. It stays small.
 func TestLogOfRemovedLongMembers(t *testing.T) {
 	s := newLatestState(t, 1, kv.Options{})

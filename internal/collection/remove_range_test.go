@@ -12,7 +12,6 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
-	"repld/internal/kv/layout"
 	"repld/test/support/testenv"
 	"repld/wal"
 )
@@ -280,26 +279,6 @@ func TestRangeRemovalCost(t *testing.T) {
 		x.Abort()
 		s.finish()
 	}
-}
-
-// Before state version 4 a range is deleted row by row, within the record's budget.
-func TestRangeRemovalBeforeVersion4(t *testing.T) {
-	s := newStateWith(t, 1, kv.Options{MaxDeletedElements: 4, MaxRecordRows: 250})
-	s.seq.RaiseFormatWhen(func() int { return layout.PositionVersion3 })
-	var l List
-	for range 5 {
-		s.edit(&l, 100, func(i int) error { return l.Push(formatInt(i), false) })
-	}
-	s.edit(&l, 1, func(int) error { return l.Trim(100, 499) })
-	x := s.seq.Begin(t0)
-	e, ok := entry(t, x)
-	err := cmp.Or(l.Open(x, key, e, ok), l.Trim(300, 399))
-	if e.HasRemovedRanges() || !errors.Is(err, kv.ErrTooLarge) || x.Size() > 0 {
-		t.Errorf("flagged: %t; a trim above the budget: %v", e.HasRemovedRanges(), err)
-	}
-	x.Abort()
-	s.edit(&l, 1, func(int) error { return l.Trim(1, 0) }) // all, as DEL does
-	s.finish()
 }
 
 func walRecord(x *kv.Txn) wal.Record {

@@ -14,7 +14,7 @@ import (
 	"repld/test/support/testenv"
 )
 
-// sizeFixture is a store at version 3 whose records stay in flight until the test applies them.
+// sizeFixture is a store whose records stay in flight until the test applies them.
 type sizeFixture struct{ *uploadFixture }
 
 func newSizeFixture(t *testing.T) sizeFixture {
@@ -202,14 +202,6 @@ func TestWrongByteCountIsRepaired(t *testing.T) {
 		if f.finishCount(); f.countProblem() != "" {
 			t.Errorf("after the repair: %s", f.countProblem())
 		}
-	}
-}
-
-func TestSizeLimitNeedsVersion3(t *testing.T) {
-	x := newUploadFixture(t).q.Begin(t0)
-	defer x.Abort()
-	if err := x.SetSizeLimit(SizeLimit{Bytes: 1}); !errors.Is(err, ErrNotFinalized) {
-		t.Fatal(err)
 	}
 }
 

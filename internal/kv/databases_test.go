@@ -138,36 +138,6 @@ func TestReadsWhileSwapped(t *testing.T) {
 	wg.Wait()
 }
 
-// Databases other than 0 need a record format that older versions cannot read. No such record is
-// written while any node would reject it.
-func TestDatabasesNeedFormatV2(t *testing.T) {
-	q := newSeq(t)
-	no := errors.New("node c runs an older program")
-	q.q.SetFormatGate(func() error { return no })
-	for name, write := range map[string]func(x *Txn) error{
-		"set":  func(x *Txn) error { x.SelectDB(3); return x.Set([]byte("k"), nil, 0) },
-		"move": func(x *Txn) error { return x.MoveToDB([]byte("a"), 3) },
-		"swap": func(x *Txn) error { return x.SwapDB(0, 3) },
-	} {
-		q.record(t0, func(x *Txn) { mustSet(t, x, "a", "1", 0) })
-		x := q.q.Begin(t0)
-		if err := write(x); !errors.Is(err, no) || x.Effects() != nil {
-			t.Errorf("%s: %v, %d bytes", name, err, len(x.Effects()))
-		}
-		x.Abort()
-	}
-	q.record(t0, func(x *Txn) {
-		x.SelectDB(3)
-		if err := x.FlushDB(); err != nil {
-			t.Error(err)
-		}
-		x.SelectDB(0)
-		if err := x.FlushDB(); err != nil || x.RecordKind() != wal.KindEffects || len(x.Effects()) == 0 {
-			t.Errorf("FLUSHDB of the only database in use: %v, %v", x.RecordKind(), err)
-		}
-	})
-}
-
 func TestBadDatabases(t *testing.T) {
 	eight := strings.Repeat("\x00", 8)
 	for name, p := range map[string][]byte{

@@ -7,8 +7,7 @@ import (
 
 // EXPIRE adds no data, even to a long string that state version 2 stored in its meta row.
 func TestExpireOfOldStringAtSizeLimit(t *testing.T) {
-	f, key, value := sizeFixture{newUploadFixture(t)}, []byte("k"), make([]byte, maxInlineBytes+1)
-	f.update(func(x *Txn) error { return x.Set(key, value, 0) })
+	f, key, value := sizeFixture{newOldFixture(t, "long-string")}, []byte("k"), make([]byte, maxInlineBytes+1)
 	f.update((*Txn).RaiseFormat)
 	f.setLimit(SizeLimit{Bytes: 100})
 	f.update(func(x *Txn) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/kv/layout"
+	"repld/test/golden/oldrows"
 	"repld/wal"
 )
 
@@ -27,6 +28,16 @@ func newUploadFixture(t *testing.T) *uploadFixture {
 	fs := vfs.NewMem()
 	s := openTest(t, Options{FS: fs, MemTableBytes: 8 << 20})
 	return &uploadFixture{t: t, fs: fs, s: s, q: s.NewEvaluator(), log: frameBuilder{t: t}}
+}
+
+// newOldFixture returns a fixture whose state has a frame of package oldrows.
+func newOldFixture(t *testing.T, name string) *uploadFixture {
+	l, f := newUploadFixture(t), oldrows.Frame(t, name)
+	if err := l.s.Apply([]*wal.Frame{f}); err != nil {
+		t.Fatal(err)
+	}
+	l.q, l.log.end = l.s.NewEvaluator(), f.End()
+	return l
 }
 
 func (l *uploadFixture) record(fn func(x *Txn) error) {

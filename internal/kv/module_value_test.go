@@ -135,7 +135,7 @@ func TestShorteningModuleValueShrinksData(t *testing.T) {
 	}
 }
 
-func TestModuleValuesNeedVersionAndSetting(t *testing.T) {
+func TestModuleValuesNeedSetting(t *testing.T) {
 	l := newUploadFixture(t)
 	refused := func(want error, fn func(x *Txn) error) {
 		t.Helper()
@@ -150,10 +150,6 @@ func TestModuleValuesNeedVersionAndSetting(t *testing.T) {
 	var seen ModuleWrites
 	disable := func(x *Txn) error { return x.DisableModule(testModule, seen) }
 
-	l.record(func(x *Txn) error { return x.RaiseFormatTo(layout.PositionVersion4) })
-	refused(ErrNotFinalized, enable)
-	refused(ErrNotFinalized, func(x *Txn) error { return x.putModuleMeta([]byte("k"), layout.ModuleMeta{Module: testModule}, 0) })
-	l.record((*Txn).RaiseFormat)
 	refused(ErrModuleDisabled, put)
 	l.record(func(x *Txn) error { seen = x.ModuleWrites(); return enable(x) })
 	l.record(put)

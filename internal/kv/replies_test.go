@@ -13,10 +13,11 @@ func replyOf(request uint64) ReplyID {
 	return ReplyID{Link: [16]byte([]byte("0123456789abcdef")), Request: request, Index: 26}
 }
 
-func newSeqOfVersion(t *testing.T, version int) *seq {
+// newRaisedSeq returns a seq whose next record does not raise the state version.
+func newRaisedSeq(t *testing.T) *seq {
 	q := newSeq(t)
 	q.record(t0, func(x *Txn) {
-		if err := x.RaiseFormatTo(version); err != nil {
+		if err := x.RaiseFormat(); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -39,29 +40,48 @@ func (q *seq) saveReply(now time.Time, request uint64, reply []byte) (payload []
 // R21: other releases look for exactly these rows.
 func TestSavedReplyRows(t *testing.T) {
 	const stamp, request = "\x00\x00\x00\x00\x00\x00\x00\x07", "\x00\x00\x00\x00\x00\x00\x00\x1b"
-	for version, want := range map[int][2]string{
-		5: {"r30313233343536373839616263646566.1b.1a", "\x01\x00\x00\x01\xa3\x18\x5d\x3a\x60" + stamp},
-		6: {"s0123456789abcdef\x1a", "\x02\x00\x00\x01\xa3\x18\x5d\x58\x4f" + stamp + request},
-	} {
-		payload := newSeqOfVersion(t, version).saveReply(t0, 27, []byte(":1\r\n"))
-		op, _, err := layout.NextOperation(payload[1:])
-		if string(op.Key) != "\x04\x00repld:"+want[0] || string(op.Value) != want[1]+":1\r\n" {
-			t.Errorf("version %d writes %q = %q, %v", version, op.Key, op.Value, err)
-		}
+	const row = "\x04\x00repld:s0123456789abcdef\x1a"
+	const value = "\x02\x00\x00\x01\xa3\x18\x5d\x58\x4f" + stamp + request + ":1\r\n"
+	payload := newRaisedSeq(t).saveReply(t0, 27, []byte(":1\r\n"))
+	op, _, err := layout.NextOperation(payload[1:])
+	if string(op.Key) != row || string(op.Value) != value {
+		t.Errorf("writes %q = %q, %v", op.Key, op.Value, err)
 	}
 }
 
-func TestVersion5RefusesResultWithRequest(t *testing.T) {
-	newSeqOfVersion(t, layout.PositionVersion5).record(t0, func(x *Txn) {
-		err := x.PutIdempotentResult([]byte("id"), Result{ExpireAt: 1, Request: 1})
-		if !errors.Is(err, ErrNotFinalized) {
-			t.Error(err)
+// R21: the replies that an earlier active has saved are found after the raise, and their expiry
+// raises the watermark.
+func TestSavedReplyOfVersion5(t *testing.T) {
+	l := newOldFixture(t, "replies")
+	l.record((*Txn).RaiseFormat)
+	l.apply()
+	x := l.q.Begin(t0)
+	for i, size := range []int{0, 4, MaxReplyBytes + 1} {
+		got, ok, err := x.SavedReply(replyOf(uint64(i + 1)))
+		if err != nil || !ok || !bytes.Equal(got, bytes.Repeat([]byte("r"), size)) {
+			t.Errorf("request %d: %d bytes, %t, %v", i+1, len(got), ok, err)
 		}
-	})
+	}
+	if _, ok, err := x.SavedReply(replyOf(4)); ok || err != nil {
+		t.Errorf("a request that has not run: %t, %v", ok, err)
+	}
+	x.Abort()
+
+	later := t0.Add(time.Hour)
+	ids, err := l.q.ExpiredResults(later, 10)
+	if err != nil || len(ids) == 0 {
+		t.Fatalf("%d replies have expired, %v", len(ids), err)
+	}
+	x = l.q.Begin(later)
+	defer x.Abort()
+	_, err = x.DropExpiredResult(ids[0])
+	if kept, keptErr := x.RepliesKeptSince(7); kept || errors.Join(err, keptErr) != nil {
+		t.Errorf("after the expiry, replies count as kept: %t, %v, %v", kept, err, keptErr)
+	}
 }
 
 func TestSlotIsOverwrittenWithoutLookupOrExpiry(t *testing.T) {
-	q := newSeqOfVersion(t, layout.PositionVersion6)
+	q := newRaisedSeq(t)
 	for i, step := range []struct {
 		after time.Duration
 		rows  byte
@@ -85,25 +105,23 @@ func TestSlotIsOverwrittenWithoutLookupOrExpiry(t *testing.T) {
 
 // R21: a request never gets the reply of another, or any of its parts.
 func TestSavedReplyBelongsToOneRequest(t *testing.T) {
-	for _, version := range []int{layout.PositionVersion5, layout.PositionVersion6} {
-		q := newSeqOfVersion(t, version)
-		expect := func(request uint64, want []byte, wantOK bool) {
-			t.Helper()
-			q.record(t0, func(x *Txn) {
-				got, ok, err := x.SavedReply(replyOf(request))
-				if err != nil || ok != wantOK || !bytes.Equal(got, want) {
-					t.Errorf("version %d, request %d: %d bytes, %t, %v", version, request, len(got), ok, err)
-				}
-			})
-		}
-		for i, size := range []int{0, 2 * MaxReplyBytes, MaxReplyBytes + 1, 0, MaxReplyBytes, 1} {
-			request, reply := uint64(i+1), bytes.Repeat([]byte{byte(i)}, size)
-			expect(request, nil, false)
-			q.saveReply(t0, request, reply)
-			expect(request, reply, true)
-		}
-		expect(1, nil, true)
+	q := newRaisedSeq(t)
+	expect := func(request uint64, want []byte, wantOK bool) {
+		t.Helper()
+		q.record(t0, func(x *Txn) {
+			got, ok, err := x.SavedReply(replyOf(request))
+			if err != nil || ok != wantOK || !bytes.Equal(got, want) {
+				t.Errorf("request %d: %d bytes, %t, %v", request, len(got), ok, err)
+			}
+		})
 	}
+	for i, size := range []int{0, 2 * MaxReplyBytes, MaxReplyBytes + 1, 0, MaxReplyBytes, 1} {
+		request, reply := uint64(i+1), bytes.Repeat([]byte{byte(i)}, size)
+		expect(request, nil, false)
+		q.saveReply(t0, request, reply)
+		expect(request, reply, true)
+	}
+	expect(1, nil, true)
 }
 
 func TestOverlayKeepsLimitedSlots(t *testing.T) {

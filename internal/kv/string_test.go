@@ -43,19 +43,10 @@ func (l *uploadFixture) setRange(offset int, part []byte) (logged int) {
 // A string in any form of version 2 behaves like a byte slice under edits at chunk boundaries.
 func TestEditString(t *testing.T) {
 	start := bytes.Repeat([]byte("abcdefg"), 10_000)
-	set := func(x *Txn) error { return x.Set([]byte("k"), start, ms(1e9)) }
-	for name, create := range map[string]func(l *uploadFixture){
-		"version 2": func(l *uploadFixture) { l.record(set) },
-		"inline":    func(l *uploadFixture) { l.record(set); l.record((*Txn).RaiseFormat) },
-		"uploaded before the switch": func(l *uploadFixture) {
-			u := l.upload(start)
-			l.record((*Txn).RaiseFormat)
-			l.record(func(x *Txn) error { x.AttachUpload(u); return set(x) })
-		},
-	} {
+	for _, name := range []string{"inline-string", "uploaded-string"} {
 		t.Run(name, func(t *testing.T) {
-			l, rng, want := newUploadFixture(t), rand.New(rand.NewPCG(1, 2)), bytes.Clone(start)
-			create(l)
+			l, rng, want := newOldFixture(t, name), rand.New(rand.NewPCG(1, 2)), bytes.Clone(start)
+			l.checkValue("k", want, ms(1e9))
 			edge := func(chunks int) int { return max(0, rng.IntN(chunks)*smallChunk+rng.IntN(5)-2) }
 			for i := range 40 {
 				offset, part := edge(20+i), bytes.Repeat([]byte{byte(i + 1)}, 1+edge(2))

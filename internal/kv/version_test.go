@@ -11,10 +11,9 @@ import (
 // The first record that is written raises the version, which survives a flush and a restart.
 func TestRaiseFormatWithFirstWrite(t *testing.T) {
 	l := newUploadFixture(t)
-	l.q.RaiseFormatWhen(func() int { return LatestVersion })
 	x := l.q.Begin(t0)
-	if !x.FormatV3() || x.Effects() != nil {
-		t.Fatal("a record without writes is not empty, or may not use version 3")
+	if x.Effects() != nil {
+		t.Fatal("a record without writes is not empty")
 	}
 	if err := x.Set([]byte("refused"), nil, 0); err != nil || x.Effects() == nil {
 		t.Fatal(err)
@@ -33,12 +32,28 @@ func TestRaiseFormatWithFirstWrite(t *testing.T) {
 	}
 }
 
-func TestVersion2RefusesNewRows(t *testing.T) {
-	x := newUploadFixture(t).q.Begin(t0)
-	defer x.Abort()
-	meta := layout.Chunking{Len: 1, Stored: 1, Bits: layout.ChunkBits, Sparse: true}.Encode(1)
-	if err := x.PutCollection([]byte("k"), TypeLargeString, meta, 0); !errors.Is(err, ErrNotFinalized) {
-		t.Fatal(err)
+// A state of any earlier version needs a raise, which schedules the conversion of its collections.
+// A record that comes without one raises it too.
+func TestRaiseOfOlderState(t *testing.T) {
+	if newUploadFixture(t).q.NeedsRaise() {
+		t.Error("a new state needs a raise")
+	}
+	for name, want := range map[string]IDRange{"inline-string": {}, "zset": {1, 2}, "replies": {}} {
+		for _, first := range []func(*Txn) error{(*Txn).RaiseFormat, setKeys(1, 1)} {
+			l := newOldFixture(t, name)
+			if !l.q.NeedsRaise() || l.s.IsNew() {
+				t.Errorf("%s: version %d counts as current or new", name, l.s.FormatVersion())
+			}
+			l.record(first)
+			l.apply()
+			x := l.q.Begin(t0)
+			got, err := x.Unconverted()
+			x.Abort()
+			if l.q.NeedsRaise() || l.s.FormatVersion() != MinWriteVersion || got != want || err != nil {
+				t.Errorf("%s: version %d, converts %v, %v", name, l.s.FormatVersion(), got, err)
+			}
+			l.verify()
+		}
 	}
 }
 

@@ -77,6 +77,8 @@
 //
 // late/ holds a node with frames that are marked as dated too late, for TestLateFrames.
 //
+// oldrows/ holds records in the forms of state versions 1 to 5, for the tests of their readers.
+//
 // tables/ holds a table whose index lists the collections in each block, for TestGoldenTable.
 //
 // Every later version must open all of them and find what expected.json describes. Never change an

@@ -23,6 +23,7 @@ import (
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/kv"
+	"repld/internal/kv/keychange"
 	"repld/internal/node"
 	"repld/internal/restore/builder"
 	"repld/snapshot"
@@ -199,6 +200,33 @@ func TestNode(t *testing.T) {
 			}
 		}
 	})
+	checkRaise(t, group, want.Log.LSN)
+}
+
+// checkRaise checks that the first write after an LSN raises the state version and changes no key.
+func checkRaise(t *testing.T, group string, after wal.LSN) {
+	t.Helper()
+	identity := wal.Identity{Cluster: "golden", Group: "default"}
+	log, _, err := wal.Open(wal.Options{FS: vfs.Default, Dir: filepath.Join(group, "wal"), Identity: identity})
+	must(t, err)
+	defer log.Close()
+	var writes []keychange.Record
+	for lsn := after + 1; len(writes) == 0; {
+		f, err := log.FrameAt(lsn)
+		must(t, err)
+		must(t, f.Each(func(r wal.Record) error {
+			if !r.Kind.Effects() {
+				return nil
+			}
+			changes, err := keychange.Decode(r)
+			writes = append(writes, changes)
+			return err
+		}))
+		lsn = f.Last() + 1
+	}
+	if first := writes[0]; first.Origin.Version != kv.MinWriteVersion || len(first.Keys) > 0 {
+		t.Errorf("the first write raises to version %d, and changes %d keys", first.Origin.Version, len(first.Keys))
+	}
 }
 
 func TestSnapshot(t *testing.T) {

@@ -2,10 +2,21 @@ package mutants
 
 var tableTests = Layer{Name: "tables", Package: "./internal/kv/tables"}
 
+var goldenTests = Layer{Name: "golden", Package: "./test/golden"}
+
 var stateMutants = []Mutant{
 	{Name: "state-other-history-applied", Rule: "R7", Critical: true, File: "internal/kv/apply.go",
 		Find:    "case f.Prev != at.Hash || f.Epoch < at.Epoch:",
 		Replace: "case false:", Layers: layers(stateTests)},
+	{Name: "raise-shares-a-record", Rule: "R7", File: "internal/group/host.go",
+		Find:    "h.seq.RaiseOlderState(time.Now())",
+		Replace: "error(nil)", Layers: layers(goldenTests.only("TestNode$"))},
+	{Name: "raise-converts-nothing", Rule: "R22", File: "internal/kv/version.go",
+		Find:    "t.ScheduleConversion(IDRange{1, t.q.next})",
+		Replace: "nil", Layers: layers(stateTests.only("TestRaise"))},
+	{Name: "new-rows-in-old-version", Rule: "R7", Critical: true, File: "internal/kv/txn.go",
+		Find:    "if t.raises && t.payload.N > 0 {",
+		Replace: "if false {", Layers: layers(stateTests.only("TestRaise"))},
 	{Name: "tables-miss-recent-rows", Rule: "R14", Critical: true,
 		File:    "internal/kv/tables/recent.go",
 		Find:    "w.addRow(op.Key)",
@@ -103,8 +114,8 @@ var stateMutants = []Mutant{
 	{Name: "message-before-its-write", Rule: "R7", Critical: true, File: "internal/redis/server/submission_failure.go",
 		Find:    "s.published.clear() // do not announce uncommitted writes",
 		Replace: "", Layers: layers(waitTests)},
-	{Name: "failed-command-not-rolled-back", Rule: "R14", Critical: true, File: "internal/redis/commands/hash/commands.go",
-		Find:    "h.Set(c.Args[i], c.Args[i+1])\n\t\tif err != nil {\n\t\t\treturn err",
-		Replace: "h.Set(c.Args[i], c.Args[i+1])\n\t\tif err != nil {\n\t\t\treturn c.Fail(\"ERR \" + err.Error())",
+	{Name: "failed-command-not-rolled-back", Rule: "R14", Critical: true, File: "internal/redis/commands/stream/claim.go",
+		Find:    "pending, &o)\n\t\tif err != nil {\n\t\t\treturn err\n\t\t}\n\t\tif claimed {",
+		Replace: "pending, &o)\n\t\tif err != nil {\n\t\t\treturn c.Fail(\"ERR \" + err.Error())\n\t\t}\n\t\tif claimed {",
 		Layers:  layers(waitTests)},
 }

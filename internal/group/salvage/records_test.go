@@ -1,12 +1,38 @@
 package salvage
 
 import (
+	"bytes"
 	"testing"
 
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/internal/recovery/predicate"
+	"repld/test/golden/oldrows"
+	"repld/wal"
 )
+
+// Every raise after the fork may be from below version 4, unless the suffix begins with its own.
+func TestMayLackNotes(t *testing.T) {
+	for _, c := range []struct {
+		suffix   string
+		raisedTo int
+		want     bool
+	}{
+		{"zset", 0, false},
+		{"zset", layout.PositionVersion4, true},
+		{"zset", layout.PositionVersion6, true},
+		{"replies", layout.PositionVersion6, false},
+	} {
+		var records []wal.Record
+		err := oldrows.Frame(t, c.suffix).Each(func(r wal.Record) error {
+			records = append(records, wal.Record{Kind: r.Kind, Payload: bytes.Clone(r.Payload)})
+			return nil
+		})
+		if err != nil || mayLackNotes(records[0], c.raisedTo) != c.want {
+			t.Errorf("%+v: got the opposite, or %v", c, err)
+		}
+	}
+}
 
 // An older release logs the FLUSHDB of a small database as deletions that leave it empty.
 func TestAssumeFlushes(t *testing.T) {

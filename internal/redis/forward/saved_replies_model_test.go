@@ -47,7 +47,8 @@ type replyModel struct {
 	epoch        wal.Epoch
 	chain        EpochChain
 	certainFrom  wal.Epoch // the oldest epoch whose links must get a definite answer
-	startVersion int       // of the state when the epoch began
+	version      int       // the state version that the chain is told
+	startVersion int       // that version when the epoch began
 	open         [3]*modelRequest
 	lost         []*modelRequest // their links are fenced
 	seen         map[string]int  // the kinds of outcomes
@@ -74,7 +75,10 @@ func (m *replyModel) run() {
 	m.fs = vfs.NewMem()
 	m.now = time.UnixMilli(1_800_000_000_000)
 	m.openState()
-	m.raiseVersion(layout.PositionVersion5)
+	m.version = layout.PositionVersion5
+	x := m.evaluator.Begin(m.now)
+	m.must(x.RaiseFormat())
+	m.commit(x, modelRecord{})
 	m.apply(1)
 	for range 1000 {
 		m.step()
@@ -100,7 +104,7 @@ func (m *replyModel) step() {
 	case n < 8:
 		m.failOver()
 	case n < 12:
-		m.raiseVersion(layout.PositionVersion6)
+		m.version = layout.PositionVersion6
 	case n < 30:
 		m.disconnect(client)
 	case n < 45:
@@ -165,18 +169,19 @@ func (m *replyModel) beginEpoch(start wal.EpochStart) {
 	start.Previous.Epoch = m.epoch
 	m.epoch++
 	start.Epoch = m.epoch
-	m.startVersion = m.store.FormatVersion()
+	m.startVersion = m.version
 	m.chain = m.chain.With(start, m.startVersion)
 	for client := range m.open {
 		m.disconnect(client)
 	}
 }
 
-// rollBack returns to any earlier record, and to its state version.
+// rollBack returns to any earlier record, and to either state version.
 func (m *replyModel) rollBack() {
 	m.closeState()
 	m.fs = vfs.NewMem()
 	m.log = m.log[:1+m.IntN(len(m.log))]
+	m.version = layout.PositionVersion5 + m.IntN(2)
 	m.openState()
 	m.beginEpoch(wal.EpochStart{CutAt: wal.LSN(len(m.log))})
 	m.certainFrom = m.epoch
@@ -206,12 +211,6 @@ func (m *replyModel) commit(x *kv.Txn, r modelRecord) {
 	m.must(err)
 	m.log = append(m.log, r)
 	x.Commit(end.LSN + 1)
-}
-
-func (m *replyModel) raiseVersion(version int) {
-	x := m.evaluator.Begin(m.now)
-	m.must(x.RaiseFormatTo(version))
-	m.commit(x, modelRecord{})
 }
 
 // expire drops some of the replies that are due.
@@ -313,7 +312,7 @@ func (m *replyModel) check(r *modelRequest) {
 	}
 	switch {
 	case !ok:
-		m.t.Fatalf("epoch %d, version %d: %+v gets %q, want %q", m.epoch, x.FormatVersion(), q, got, want)
+		m.t.Fatalf("epoch %d, version %d: %+v gets %q, want %q", m.epoch, m.version, q, got, want)
 	case len(got) > len(want):
 		m.seen["unknown"]++
 	case len(got) == 0:

@@ -55,8 +55,6 @@ func open(t *testing.T, name, stdin string) (*Dataset, error) {
 	d, err := Open(t.Context(), name, Options{
 		Stdin: strings.NewReader(stdin), TempDir: temp, Now: time.Unix(1000, 0),
 		Progress: noProgress,
-
-		RefusesLongMembers: func() bool { return true },
 	})
 	t.Cleanup(func() {
 		if d != nil {

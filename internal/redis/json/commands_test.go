@@ -24,9 +24,7 @@ func newRunner(t testing.TB) func(line string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	evaluator := store.NewEvaluator()
-	evaluator.RaiseFormatWhen(func() int { return kv.LatestVersion })
-	txn := evaluator.Begin(time.Unix(1, 0))
+	txn := store.NewEvaluator().Begin(time.Unix(1, 0))
 	t.Cleanup(func() {
 		txn.Abort()
 		if err := store.Close(); err != nil {

@@ -91,7 +91,6 @@ func (f *fakeBackend) startSequencer() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.mu.seq = f.store.NewEvaluator()
-	f.mu.seq.RaiseFormatWhen(func() int { return kv.LatestVersion })
 	f.mu.seq.OnTouch(func(db int, key []byte, how kv.TouchKind) {
 		f.watches.Touch(db, key, how, f.mu.seq)
 		f.mu.waits.Touch(db, key, how)
