@@ -118,7 +118,6 @@ func (ea *electionAdapter) heartbeatState() failover.Self {
 			Service:  ea.o.Service(),
 			Limited:  st.Holder() != ea.o.Name && ea.survey.lacksActiveService(),
 		},
-		Seen: ea.autoPromoter.knownLag.ActiveEndLSN(),
 		Away: ea.quorum.excludedVoters(),
 	}
 	self.BootstrapRefusal = ea.bootstrap.refusal()
