@@ -39,19 +39,19 @@ type Beat struct {
 	Service *Service `json:"service,omitempty"` // nil: unknown
 	Limited bool     `json:"limited,omitempty"` // it lacks part of the last active's Service
 
-	// Delay is the apply delay of a lagged node. Releases up to 0.3.0 omit it.
+	// Delay is the apply delay of a lagged node.
 	Delay Mono `json:"delay_ns,omitempty"`
-	// Prefers is the node that the sender would fail back to. Releases up to 0.3.0 omit it.
+	// Prefers is the node that the sender would fail back to.
 	Prefers string `json:"prefers,omitempty"`
 
-	// Reported is set by [Beat.SetCondition]. Releases up to 0.4.0 omit it, and PlannedStop.
+	// Reported is set by [Beat.SetCondition].
 	Reported *Condition `json:"condition,omitempty"`
 	// PlannedStop is set by an active that shuts down, and is not to be replaced by a lagged node.
 	PlannedStop bool `json:"planned_stop,omitempty"`
 
-	// DeadRuns is the result of [Detector.DeadRuns]. Releases up to 0.5.0 omit it.
+	// DeadRuns is the result of [Detector.DeadRuns].
 	DeadRuns []string `json:"dead_runs,omitempty"`
-	// Suspects is the result of [Detector.Suspects]. Releases up to 0.8.0 omit it.
+	// Suspects is the result of [Detector.Suspects].
 	Suspects []string `json:"suspects,omitempty"`
 }
 

@@ -31,7 +31,7 @@ func (m *Members) failsBackTo(b Beat, configured string) bool {
 	if b.Node != m.Preferred(configured) || m == nil {
 		return b.Node == m.Preferred(configured)
 	}
-	// An older release does not know the preference, and would hand the role back.
+	// A node that does not know the preference yet would hand the role back.
 	agrees := b.Members.Preferred(configured) == b.Node
 	_, replacing := m.Replacing()
 	return agrees && m.Settled() && !replacing && !m.IsDrained(b)

@@ -24,8 +24,7 @@ type ReadLease struct {
 type Support struct {
 	Epoch wal.Epoch // the voter's current epoch
 	Sent  Mono      // when the heartbeat was sent, on the active's clock
-	// For is the duration of the voter's promise. Older versions send 0, which means this node's
-	// lease length.
+	// For is the duration of the voter's promise. 0 means this node's lease length.
 	For  Mono
 	Of   string // previous active that still holds a promise; "" if there may be several
 	Left Mono   // remaining duration of that promise

@@ -9,10 +9,10 @@ type Service struct {
 	Users    string `json:"users,omitempty"`    // fingerprint of the users, "" for none
 	Archive  bool   `json:"archive,omitempty"`  // the log is archived
 
-	// ReplicatedUsers is true if the node admits the users that the group stores. It is compared
-	// only if one of the nodes has StoresUsers: it knows that the state can hold such users.
+	// ReplicatedUsers is true if the node admits the users that the group stores.
 	ReplicatedUsers bool `json:"replicated_users,omitempty"`
-	StoresUsers     bool `json:"stores_users,omitempty"`
+	// StoresUsers is always set, because release 0.9.0 otherwise ignores ReplicatedUsers.
+	StoresUsers bool `json:"stores_users,omitempty"`
 }
 
 // otherSecrets names the secrets that both s and other have, with different values.
@@ -30,8 +30,8 @@ func (s *Service) otherSecrets(other *Service) (parts []string) {
 	return parts
 }
 
-// Lacks names the parts of other that s does not have. A nil Service is unknown, as that of an
-// older release is, and is not compared.
+// Lacks names the parts of other that s does not have. A nil Service is unknown, and is not
+// compared.
 func (s *Service) Lacks(other *Service) (parts []string) {
 	if s == nil || other == nil {
 		return nil
@@ -44,7 +44,7 @@ func (s *Service) Lacks(other *Service) (parts []string) {
 		{"client TLS", other.TLS && !s.TLS},
 		{"password", other.Password != "" && s.Password != other.Password},
 		{"users", other.Users != "" && s.Users != other.Users},
-		{"replicated users", other.ReplicatedUsers && !s.ReplicatedUsers && (s.StoresUsers || other.StoresUsers)},
+		{"replicated users", other.ReplicatedUsers && !s.ReplicatedUsers},
 		{"archive", other.Archive && !s.Archive},
 	} {
 		if part.missing {

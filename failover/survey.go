@@ -38,7 +38,7 @@ type Answer struct {
 	Forgotten wal.Epoch `json:"forgotten,omitempty"`
 	// Position is the durable end of the log, read after the epoch was persisted.
 	Position wal.Position `json:"position"`
-	// LogStart is the LSN after which the log begins. Releases up to 0.5.0 omit it.
+	// LogStart is the LSN after which the log begins.
 	LogStart wal.LSN `json:"log_start,omitempty"`
 	// SetAside is where the log ended before a diverged suffix was quarantined (R9). It is zero if
 	// that never happened.
@@ -79,7 +79,7 @@ type Answer struct {
 	Solo bool `json:"solo,omitempty"`
 	// SharedUntil is the last epoch granted by a shared token store that the node does not use.
 	SharedUntil wal.Epoch `json:"shared_until,omitempty"`
-	// Reported is set by [Answer.SetCondition]. Releases up to 0.4.0 omit it.
+	// Reported is set by [Answer.SetCondition].
 	Reported *Condition `json:"condition,omitempty"`
 }
 

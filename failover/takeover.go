@@ -32,8 +32,6 @@ type FailoverStatus struct {
 	// Unwritten is why the node could not write to an external token store.
 	Unwritten string `json:"unwritten,omitempty"`
 
-	// Older releases leave these empty.
-
 	// Stopping is set while the node shuts down, or is drained in order to stop.
 	Stopping bool `json:"stopping,omitempty"`
 	// CatchingUp is the result of [Runner.CatchingUp].
@@ -46,7 +44,7 @@ type FailoverStatus struct {
 	// Unreached lists the peers that a data node could not ask for a vote or a grant.
 	Unreached []string `json:"unreached,omitempty"`
 	// Late has the round trip to each peer that answers a data node too late for an election or a
-	// lease. Releases up to 0.7.0 omit it.
+	// lease.
 	Late map[string]Mono `json:"late_ns,omitempty"`
 }
 

@@ -38,8 +38,8 @@ func (d *Detector) rank(nodes []string) []string {
 
 // outranks reports whether this node is a better candidate than the peer that has sent p. It uses
 // only the two polls, so that both agree, whatever else they know and whichever release they run.
-// Otherwise each could refuse the other for good. So it also follows releases up to 0.7.0 in
-// preferring a node without a zone if no zone is preferred.
+// Otherwise each could refuse the other for good. If no zone is preferred, a node without a zone
+// comes first.
 func (d *Detector) outranks(p Poll) bool {
 	rival := func(p Poll) successor {
 		return successor{Poll: p, elsewhere: p.Zone != d.o.PreferZone}

@@ -45,12 +45,10 @@
 //	  without TLS, all further data has chained checksums (checksumConn, W11)
 //	  yamux streams, each starting with its kind and group
 //
-// Protocol versions before 4 neither send nor verify the checksum of the preface.
-//
-// A peer is refused if it belongs to another cluster, has an unexpected name, has no protocol
-// version in common, has this node's incarnation, or has a different incarnation than the live
-// session with the same name. Both sides log the same reason, once each time it changes. A second
-// session of the same incarnation replaces the first.
+// A peer is refused if it belongs to another cluster, has an unexpected name, is more than one
+// release apart, has this node's incarnation, or has a different incarnation than the live session
+// with the same name. Both sides log the same reason, once each time it changes. A second session
+// of the same incarnation replaces the first.
 //
 // Both sides send pings, and close the session if they receive nothing for IdleTimeout. A failed
 // write also closes the session, because yamux can report failure for bytes that still arrive.

@@ -16,14 +16,13 @@ import (
 //	"RPL" format u8 | length u16 LE | JSON | checksum
 //
 // The dialer sends its identity and the name it expects. The acceptor replies with its own identity
-// or a refusal, and the dialer then accepts or refuses. From version 3 on, the second and third
-// messages include Run and ClusterID, and the acceptor sends a final acceptance or refusal.
+// or a refusal, and the dialer then accepts or refuses. The second and third messages include Run,
+// ClusterID and History, and the acceptor sends a final acceptance or refusal.
 //
 // A preface is used before the connection has checksums, so it carries its own (W11): a line feed
 // and the 64 bits of the JSON's xxhash64, lowest first, with a space for 0 and a tab for 1. The
-// encoding is white space because released programs ignore nothing else, and the dialer does not
-// know the peer's version yet. Those programs send no checksum. No single flipped bit of the length
-// removes exactly these 65 bytes.
+// oldest releases send none and ignore white space, so they can still be refused with the reason.
+// No single flipped bit of the length removes exactly these 65 bytes.
 const (
 	prefaceMagic = "RPL\x01"
 	prefaceLimit = 4 << 10
@@ -40,7 +39,7 @@ type preface struct {
 	Link        string `json:"link,omitempty"` // link kind; "" for a session
 	Run         string `json:"run,omitempty"`  // ID of the sender's process run
 	ClusterID   string `json:"cluster_id,omitempty"`
-	History     string `json:"history,omitempty"` // from version 4; see MeshOptions.History
+	History     string `json:"history,omitempty"` // see MeshOptions.History
 	Code        string `json:"code,omitempty"`    // set in a refusal, which ends the connection
 	Refuse      string `json:"refuse,omitempty"`
 }

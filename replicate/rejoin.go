@@ -266,7 +266,7 @@ func (f *receiverStream) saveBeforeSnapshot(ctx context.Context, m snapshot.Mani
 		return nil
 	}
 	var err error
-	if f.epochs, err = f.o.Epochs(ctx, f.source); err != nil { // for example, an older version
+	if f.epochs, err = f.o.Epochs(ctx, f.source); err != nil {
 		f.o.Logger.Info("cannot get the epoch history from the source", "source", f.source, "error", err)
 	}
 	if f.shared = f.known; f.shared == 0 {

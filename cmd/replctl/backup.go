@@ -131,7 +131,7 @@ can be restored at once, but has no digest and does not count for expiry until t
 			}
 			req.NoDigest = !digest
 			return a.forEachShard(cmd.Context(), req.Node, func(ctx context.Context, c *admin.Client) error {
-				out, err := a.createBackup(ctx, c, req)
+				out, err := admin.Backup.Call(ctx, c, req, a.showProgress)
 				if err != nil {
 					return err
 				}
@@ -154,16 +154,6 @@ can be restored at once, but has no digest and does not count for expiry until t
 	cmd.Flags().BoolVar(&req.AllowDataLoss, "allow-data-loss", false,
 		"make restores follow this node, although it lacks archived records or a sound copy")
 	return cmd
-}
-
-// createBackup repeats the request without NoDigest if the node's release does not know that.
-func (a *app) createBackup(ctx context.Context, c *admin.Client, req admin.BackupRequest) (admin.BackupResult, error) {
-	out, err := admin.Backup.Call(ctx, c, req, a.showProgress)
-	if err != nil && req.NoDigest && strings.Contains(err.Error(), "unknown field") {
-		req.NoDigest = false
-		return admin.Backup.Call(ctx, c, req, a.showProgress)
-	}
-	return out, err
 }
 
 func (a *app) backupListCmd() *cobra.Command {
@@ -241,7 +231,7 @@ func (a *app) backupProtectCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "protect ID", Short: "Keep a backup from expiring",
 		Long: "Keep a backup, and all log after it, from archive.retain and backup expire. A lifecycle rule of the\n" +
-			"store, and nodes of release 0.3.0 or earlier, still remove it.\n\n" + archiveHelp,
+			"store still removes it.\n\n" + archiveHelp,
 		Example: "  replctl backup protect 3f9c0a1b77de\n  replctl backup protect 3f9c0a1b77de --remove",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

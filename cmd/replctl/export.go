@@ -40,26 +40,12 @@ Hash field TTLs need Redis 7.4 or later. If there are any, the export requires -
 				name = strings.TrimSuffix(name, extension) + "-" + a.group + extension
 			}
 			return a.withClient(cmd.Context(), func(ctx context.Context, c *admin.Client) error {
-				if a.oneOfAll {
-					c = readableMember(ctx, c, a.group)
-				}
 				return a.export(ctx, c, name, admin.ExportRequest{FieldTTLs: reader == "7.4"})
 			})
 		},
 	}
 	cmd.Flags().StringVar(&reader, "for", reader, "oldest Redis `version` that must load the file: 7.0 or 7.4")
 	return cmd
-}
-
-// readableMember returns c, or a client of the active if c reaches a hot standby of a shard that
-// serves no reads. Up to release 0.5.0, such a node refuses.
-func readableMember(ctx context.Context, c *admin.Client, group string) *admin.Client {
-	p, _ := c.Placement(ctx) // empty without cluster mode
-	g, _ := p.FindGroup(group)
-	if m, listed := g.FindMember(p.ReportedBy); listed && g.Open && m.Node != g.Active && !m.StandbyReads && !m.Lagged && !m.Held {
-		return c.ForMember(group, g.Active)
-	}
-	return c
 }
 
 func (a *app) export(ctx context.Context, c *admin.Client, name string, req admin.ExportRequest) (err error) {

@@ -65,7 +65,7 @@ func (a *app) controlShardedImport(ctx context.Context, c *admin.Client, req adm
 	repeated := im.Complete() && req.Do == admin.FollowCutOver
 	switch {
 	case err != nil:
-		return len(groups) > 1, err // an older release does not know the request
+		return len(groups) > 1, err
 	case !im.Running() && !repeated:
 		return len(groups) > 1 && a.group == "", &exitCodeError{exitRefused, errors.New("no live import is running")}
 	case len(groups) > 1 && a.group != "":

@@ -68,15 +68,11 @@ func (a *app) nodeListCmd() *cobra.Command {
 
 func nodeRows(st admin.ClusterStatus) []nodeRow {
 	status := map[string]admin.NodeStatus{}
-	members := st.Members
 	for _, n := range st.Nodes {
 		status[n.Node] = n
-		if st.Members == nil { // an older version does not report members
-			members = append(members, admin.Member{Node: n.Node, Stage: admin.StageMember, Vote: true})
-		}
 	}
-	rows := make([]nodeRow, 0, len(members))
-	for _, m := range members {
+	rows := make([]nodeRow, 0, len(st.Members))
+	for _, m := range st.Members {
 		n := status[m.Node]
 		rows = append(rows, nodeRow{Node: m.Node, Role: n.Role, Vote: m.Vote, Address: cmp.Or(m.Addr, n.Address), Incarnation: n.Incarnation, State: m.Stage, Error: n.Error})
 	}

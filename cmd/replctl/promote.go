@@ -63,7 +63,7 @@ must stay stopped until the salvage has ended; replctl restore --keys gets keys 
 						return err
 					}
 				}
-				out, err := a.callPromote(ctx, c, req)
+				out, err := admin.Promote.Call(ctx, c, req, a.showProgress)
 				if err := a.emitPromoteResult("promote", out, err); err != nil {
 					return a.offerKeyRestore(req, err)
 				}

@@ -290,7 +290,7 @@ func syncColumn(st admin.ClusterStatus, n admin.NodeStatus) string {
 // alarms returns a line for each alarm of the group and of its nodes.
 func alarms(st admin.ClusterStatus) (lines []string) {
 	for i, text := range st.Alarms {
-		if i < len(st.NamedAlarms) { // an older release may send no names
+		if i < len(st.NamedAlarms) {
 			text += alarmLabel(st.NamedAlarms[i].Name)
 		}
 		lines = append(lines, text)

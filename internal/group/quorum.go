@@ -83,7 +83,7 @@ func (q quorumChecker) countReachable(voters []string) (m quorumLoss, lost bool)
 	for _, v := range voters {
 		switch {
 		case slices.Contains(away, v):
-		case v == q.o.Name || peers.Connected(q.mesh, v) && !q.suspected(v):
+		case v == q.o.Name || q.mesh.Connected(v) && !q.suspected(v):
 			m.reachable = append(m.reachable, v)
 		default:
 			m.missing = append(m.missing, v)

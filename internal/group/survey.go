@@ -124,7 +124,7 @@ func (sv *surveyor) takeoverStatus() failover.FailoverStatus {
 // unreachedPeers returns the peers that lack a session with this node, or miss heartbeats.
 func (sv *surveyor) unreachedPeers() (names []string) {
 	for _, peer := range sv.o.PeerNames() {
-		if !peers.Connected(sv.peers.Mesh, peer) || sv.voter.Suspected(peer) ||
+		if !sv.peers.Mesh.Connected(peer) || sv.voter.Suspected(peer) ||
 			sv.voter.Unsteady(peer) {
 			names = append(names, peer)
 		}

@@ -44,7 +44,7 @@ func OpenRaft(
 		},
 		// A session stays open long after its host has stopped responding.
 		Connected: func(peer string) bool {
-			return peers.Connected(mesh, peer) && !voter().Suspected(peer)
+			return mesh.Connected(peer) && !voter().Suspected(peer)
 		},
 		Condition: func(node string) failover.Condition {
 			if node == o.Name {

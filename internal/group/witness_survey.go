@@ -16,8 +16,7 @@ import (
 // copy (R11).
 //
 // The promotion rule uses nothing else from these answers, because epochs and sync sets are in the
-// token that the witnesses vote on. Witnesses get a survey request in the fence phase too, since
-// every version supports it. An older version reports no positions.
+// token that the witnesses vote on. Witnesses get a survey request in the fence phase too.
 func surveyWitnesses(ctx context.Context, witnesses *peers.Client, suspected func(string) bool) (answers func() []failover.Answer) {
 	done := make(chan []failover.Answer, 1)
 	go func() {

@@ -156,6 +156,7 @@ func (m *member) meshOptions(onPeer func(name string, up bool)) replicate.MeshOp
 		LinkListen:  o.ListenHeartbeat,
 		Dial:        o.Dial,
 		OnPeer:      onPeer,
+		IsTooOld:    peers.IsTooOld,
 		Logger:      m.logger,
 	}
 	o.Timeouts().ConfigureMesh(&mesh)

@@ -48,7 +48,7 @@ func testWitnessReachesNoData(t *testing.T) {
 func expectNoDataAccess(t *testing.T, w *Witness) {
 	t.Helper()
 	until(t, func() error {
-		if !peers.Connected(w.mesh, "a") {
+		if !w.mesh.Connected("a") {
 			return errors.New("the witness has no session with a")
 		}
 		return nil

@@ -21,7 +21,7 @@ func prepareStandbys(ctx context.Context, groups []*runningGroup) error {
 
 func (g *runningGroup) prepareStandbys(ctx context.Context) (err error) {
 	var nodes []string
-	for _, n := range g.result.standbys() { // a coordinator of release 0.6.0 lists none
+	for _, n := range g.result.standbys() {
 		nodes = append(nodes, n.Node)
 	}
 	if g.committed || g.o.Alone || nodes == nil {

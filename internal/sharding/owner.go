@@ -102,7 +102,7 @@ func (o *Owner) Active() (endpoint string, serving bool) {
 func (o *Owner) remoteActive() (peers.Profile, bool) {
 	g := o.group
 	p, ok := g.Roles.Active()
-	return p, ok && p.Epoch >= g.Fence.Epoch() && g.Peers.Mesh.Speaks(p.Node, 0) && !g.Voter.Suspected(p.Node)
+	return p, ok && p.Epoch >= g.Fence.Epoch() && g.Peers.Mesh.Connected(p.Node) && !g.Voter.Suspected(p.Node)
 }
 
 // Offsets implements backend.Cluster.

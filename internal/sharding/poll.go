@@ -33,8 +33,8 @@ type pollResult struct {
 	// new disk to groups that have left all nodes in its configuration.
 	Sources  []Endpoint          `json:"sources"`
 	Machines map[string]standing `json:"machines,omitempty"`
-	// Replaced lists the histories that restores have replaced, as far as the process knows. It
-	// is nil if the process runs release 0.3.0.
+	// Replaced lists the histories that restores have replaced, as far as the process knows. It is
+	// never nil, which release 0.9.0 would take for an older process.
 	Replaced replacedHistories `json:"replaced"`
 	// Members are the last known ones of each group. A node with a new disk has lost its own list.
 	Members memberCache `json:"members,omitempty"`
@@ -59,7 +59,7 @@ func (d *Directory) serveReports(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), pollWait)
 	defer cancel()
 	from := caller{hello: ctx.Value(helloKey{}).(hello), at: time.Now(), waiting: r.URL.Query()["waiting"]}
-	from.free, _ = strconv.ParseInt(r.FormValue("free"), 10, 64) // release 0.3.0 sends none
+	from.free, _ = strconv.ParseInt(r.FormValue("free"), 10, 64) // 0 if it is unknown
 	from.lagged = r.URL.Query()["lagged"]
 	if !d.isDataNode(from.Node) {
 		from.serving = r.URL.Query()["serving"]

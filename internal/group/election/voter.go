@@ -152,7 +152,7 @@ func New(o Options) (v *Voter, err error) {
 		Timeout:     o.Timeout,
 		DialTimeout: o.DialTimeout,
 		Proxied:     o.Proxied,
-		HasSession:  func(peer string) bool { return o.Mesh.Speaks(peer, 0) },
+		HasSession:  o.Mesh.Connected,
 		Beat:        v.nextHeartbeat,
 		OnRequest:   v.handleRequest,
 		OnResponse:  v.handleResponse,

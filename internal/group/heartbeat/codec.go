@@ -38,7 +38,7 @@ type message[M any] interface {
 type jsonTemplate [][]byte
 
 // newJSONTemplate splits body around the counters c and retains it. It returns nil if a counter is
-// missing, as in messages from an older version.
+// missing.
 func newJSONTemplate(body []byte, c counters) (s jsonTemplate) {
 	for i, key := range counterKeys {
 		at := bytes.Index(body, key)

@@ -33,8 +33,7 @@ func (c *Manager) ChangeFailback(ctx context.Context, req admin.FailbackRequest)
 	return c.Failback(), err
 }
 
-// intentTimeout limits the wait for a standby that does not confirm an intent, such as one of an
-// older release.
+// intentTimeout limits the wait for a standby that does not confirm an intent.
 const intentTimeout = 2 * time.Second
 
 // changeIntent replaces the intent by the result of change, and waits until the reachable standbys

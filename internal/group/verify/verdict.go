@@ -46,5 +46,5 @@ func describeVerdict(wrong []string) string {
 	if len(wrong) == 0 {
 		return "nothing says which copy is right, so each of them can still take over"
 	}
-	return fmt.Sprintf("the copy on %s is wrong; from version 0.5.0, such a copy neither takes over nor is backed up", strings.Join(wrong, ", "))
+	return fmt.Sprintf("the copy on %s is wrong; such a copy neither takes over nor is backed up", strings.Join(wrong, ", "))
 }

@@ -269,8 +269,8 @@ func runPeriodically(ctx context.Context, every time.Duration, fn func()) {
 const verifySlack = 30 * time.Second
 
 // nodeDigest polls a node for its digest, for the time wait. By default, it waits while the node
-// reads. It then allows for the node's apply delay and for the time to read its state, because an
-// older node reports no progress. An unreachable node gets only verifySlack.
+// reads. It then allows for the node's apply delay and for the time to read its state. An
+// unreachable node gets only verifySlack.
 func (v *Verifier) nodeDigest(ctx context.Context, node, id string, wait, delay time.Duration) admin.NodeDigest {
 	limit, silence := wait, time.Duration(0)
 	var cancel func()

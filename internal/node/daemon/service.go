@@ -13,11 +13,12 @@ func (d *daemon) setEffectiveConfig(c *config.Config) {
 	}
 	password, users := c.LoginFingerprints()
 	d.offeredService.Store(&failover.Service{
-		Port:     c.Client.TCP != "",
-		TLS:      c.Client.TCP != "" && c.Client.TLSCert != "",
-		Password: password,
-		Users:    users,
-		Archive:  c.Archive.URL != "" && c.Archive.Role != "standby",
+		StoresUsers: true,
+		Port:        c.Client.TCP != "",
+		TLS:         c.Client.TCP != "" && c.Client.TLSCert != "",
+		Password:    password,
+		Users:       users,
+		Archive:     c.Archive.URL != "" && c.Archive.Role != "standby",
 
 		ReplicatedUsers: c.Client.ReplicatedUsers,
 	})

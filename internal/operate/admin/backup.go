@@ -15,7 +15,6 @@ type BackupRequest struct {
 	// AllowDataLoss makes restores follow this node, although its log lacks the end of the archive.
 	AllowDataLoss bool `json:"allow_data_loss,omitempty"`
 	// NoDigest lets the node check the rows, and compute their digest, after it has answered.
-	// Release 0.6.0 and earlier reject it.
 	NoDigest bool `json:"no_digest,omitempty"`
 }
 

@@ -14,8 +14,7 @@ type Checkup struct {
 	// fingerprint that is only useful for comparison.
 	Settings map[string]string `json:"settings,omitempty"`
 	Findings []Finding         `json:"findings,omitempty"` // problems local to this node
-	// Users has a fingerprint of each user of the ACL file. It is nil on a witness, and before
-	// release 0.5.0.
+	// Users has a fingerprint of each user of the ACL file. It is nil on a witness.
 	Users map[string]string `json:"users,omitzero"`
 	// Denied describes the commands that ACL rules have recently refused.
 	Denied []string `json:"denied,omitempty"`

@@ -11,8 +11,6 @@ import (
 // body is therefore progressMagic and a series of pieces, each with a big-endian header:
 //
 //	length uint32 · percent float32 · that many bytes of the file
-//
-// Release 0.6.0 and earlier ignore the parameter and send the file, which begins with REDIS.
 const (
 	progressParam = "progress"
 	progressMagic = "PIECES"

@@ -27,8 +27,7 @@ type NodeLoad struct {
 	// RefusedWrites lists the limits that have refused or undone a write in the last 24 hours. They
 	// are no alarms, and CONFIG RESETSTAT keeps them.
 	RefusedWrites []writelimit.Refusals `json:"refused_writes,omitempty"`
-	// ClientLimit is zero up to release 0.5.0.
-	ClientLimit ClientLimit `json:"client_limit,omitzero"`
+	ClientLimit   ClientLimit           `json:"client_limit,omitzero"`
 
 	// The requests of this node's clients by their duration. CONFIG RESETSTAT keeps them.
 	ReadLatency  latency.Buckets `json:"read_latency,omitzero"`

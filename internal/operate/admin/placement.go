@@ -68,13 +68,11 @@ type GroupPlacement struct {
 	Members []GroupMember `json:"members"`
 	Failback
 
-	// RecordsMoves is false if the reporting node runs release 0.3.0, whose membership does not say
-	// who replaces whom.
+	// RecordsMoves is always set, because release 0.9.0 otherwise takes the node for an older one.
 	RecordsMoves bool `json:"records_moves,omitempty"`
 }
 
-// DeleteCopyRequest asks a former member to delete its copy. Release 0.3.0, which would do so
-// without proof, rejects it with CodeUsage, so its field is never omitted.
+// DeleteCopyRequest asks a former member to delete its copy.
 type DeleteCopyRequest struct {
 	// Delay is the apply delay of its successor. The copy is kept while it has unapplied records
 	// that are younger, because the successor cannot go back to before them.

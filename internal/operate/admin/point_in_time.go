@@ -73,14 +73,13 @@ type SalvageRequest struct {
 	Except string `json:"except,omitempty"` // effects to exclude, such as 'DEL user:*'
 	Apply  bool   `json:"apply,omitempty"`
 	Limit  int    `json:"limit,omitempty"` // items listed; default 100, at most 1000
-	// MoreExcept has further effects to exclude. Release 0.6.0 refuses it.
+	// MoreExcept has further effects to exclude.
 	MoreExcept []string `json:"more_except,omitempty"`
-	// MoreKeys has further patterns of keys to include. Release 0.6.0 refuses it.
+	// MoreKeys has further patterns of keys to include.
 	MoreKeys []string `json:"more_keys,omitempty"`
 	// Resolve says what to do with the selected keys that are conflicts. The default is nothing.
 	Resolve Resolution `json:"resolve,omitempty"`
-	// CheckExcept asks only for [SalvageResult.Unmatched] and [SalvageResult.Deletions]. Release
-	// 0.8.0 refuses it.
+	// CheckExcept asks only for [SalvageResult.Unmatched] and [SalvageResult.Deletions].
 	CheckExcept bool `json:"check_except,omitempty"`
 }
 

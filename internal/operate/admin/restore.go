@@ -81,7 +81,7 @@ type PreparedStandby struct {
 	// From is "checkpoint ID", or "node NAME". It is "" if the node does not have the state.
 	From    string `json:"from,omitempty"`
 	Problem string `json:"problem,omitempty"`
-	// Unsupported is set if it runs release 0.6.0 or earlier, or is in no group yet.
+	// Unsupported is set if it is in no group yet.
 	Unsupported bool `json:"unsupported,omitempty"`
 }
 

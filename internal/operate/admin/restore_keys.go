@@ -19,8 +19,8 @@ const (
 	ReasonCreatedKeys = "created-keys"
 )
 
-// KeyRestoreRevision is the Revision of this release's requests. Release 0.8.0 sends none, and gets
-// only the verdicts that it knows. Its nodes refuse a request that has one.
+// KeyRestoreRevision is the Revision of this release's requests. A node refuses a lower one, whose
+// sender would misreport the result.
 const KeyRestoreRevision = 1
 
 // KeyTargetRequest asks for the point from which keys are restored. One of ToLSN, ToTime and Before
@@ -67,7 +67,7 @@ type KeyTarget struct {
 	Unsearched []string `json:"unsearched,omitempty"` // describes each range that could not be read
 	Undo       UndoSpan `json:"undo"`
 	// Outdated counts the keys with [KeyOutdated], and Listed names them. MoreOutdated is set if
-	// there may be others. Release 0.8.0 finds them here, and later ones in [RestoreKeys].
+	// there may be others. replctl fills them in from [RestoreKeys].
 	Outdated     uint64      `json:"outdated,omitempty"`
 	Listed       []ListedKey `json:"listed,omitempty"`
 	MoreOutdated bool        `json:"more_outdated,omitempty"`

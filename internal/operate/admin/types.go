@@ -74,7 +74,7 @@ type TakeoverForecast struct {
 	Enabled    bool     `json:"meant"`           // failover is automatic and not paused
 	Successors []string `json:"heirs,omitempty"` // nodes that would take over
 	Why        []string `json:"why,omitempty"`   // why no node would take over, and how to fix it
-	// Refusals has an entry for each of Why, unless the node runs an older release.
+	// Refusals has an entry for each of Why.
 	Refusals []Refusal `json:"refusals,omitempty"`
 	// Awaits lists nodes that are far behind, if the next active can serve only once one of them
 	// has caught up.
@@ -149,7 +149,7 @@ type NodeStatus struct {
 	Token    *TokenVoter `json:"token,omitempty"` // voter state, if the token store is raft
 	// SalvageLog is set while the node keeps log for those suffixes.
 	SalvageLog *SalvageLog `json:"salvage_log,omitempty"`
-	// Eligibility is nil on a witness, and before release 0.5.0.
+	// Eligibility is nil on a witness.
 	Eligibility *Eligibility `json:"eligibility,omitempty"`
 	// NotServing is set on an active that cannot answer reads or acknowledge writes, and says why.
 	NotServing string `json:"not_serving,omitempty"`
@@ -162,8 +162,7 @@ type NodeStatus struct {
 
 	// The earliest expiry of the node's certificates; zero without TLS.
 	CertificateExpiry time.Time `json:"certificate_not_after,omitzero"`
-	// Monitor is this node's state in reporting cluster-wide alarms. It is nil without peers and on
-	// older versions.
+	// Monitor is this node's state in reporting cluster-wide alarms. It is nil without peers.
 	Monitor *AlarmMonitorStatus `json:"watch,omitempty"`
 	// PendingReload lists the changed settings and files that take effect at the next reload.
 	PendingReload []string `json:"waiting_for_reload,omitempty"`
@@ -196,7 +195,7 @@ type NodeStatus struct {
 	// queueing their first record to applying them.
 	Fsyncs  Timing `json:"fsyncs,omitzero"`
 	Commits Timing `json:"commits,omitzero"`
-	// Load is nil on a witness, and before release 0.4.0.
+	// Load is nil on a witness.
 	Load *NodeLoad `json:"load,omitempty"`
 }
 
@@ -227,7 +226,7 @@ type TokenVoter struct {
 	Voters     []string `json:"voters,omitempty"`
 	Rev        uint64   `json:"rev"`             // token revision on this node
 	Stale      []string `json:"stale,omitempty"` // running nodes whose token log is unusable
-	Dir        string   `json:"dir,omitempty"`   // of the token log; releases up to 0.5.0 omit it
+	Dir        string   `json:"dir,omitempty"`   // of the token log
 }
 
 // Lag is how far a standby's log and state are behind the active, as the standby knows it.
@@ -252,7 +251,7 @@ type Standby struct {
 	InSync  bool      `json:"in_sync"` // member of the sync set whose acks count now
 	LastAck time.Time `json:"last_ack,omitzero"`
 	Bytes   int64     `json:"bytes_behind"`
-	// Age of the oldest record that it has not acknowledged. Releases up to 0.5.0 omit it.
+	// Age of the oldest record that it has not acknowledged.
 	Seconds float64 `json:"seconds_behind,omitempty"`
 }
 
@@ -368,7 +367,7 @@ type VerifyRequest struct {
 	AgainstMajority bool `json:"against_majority,omitempty"`
 	// Repair inconsistent keys; the active must be asked.
 	RepairKeys bool `json:"repair_keys,omitempty"`
-	// Do not wait for lagged standbys. Releases up to 0.8.0 refuse this field.
+	// Do not wait for lagged standbys.
 	SkipLagged bool `json:"skip_lagged,omitempty"`
 }
 

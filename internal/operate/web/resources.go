@@ -19,7 +19,7 @@ type Resources struct {
 	Fsync   string      `json:"fsync"`
 	Write   string      `json:"write"`
 	Version string      `json:"version"`
-	Memory  Memory      `json:"memory,omitzero"` // zero for a node of an older version
+	Memory  Memory      `json:"memory,omitzero"`
 
 	HasData     bool `json:"-"` // the node answers, and is no witness
 	DiskPercent int  `json:"-"`

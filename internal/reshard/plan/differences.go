@@ -124,9 +124,7 @@ func (c *comparison) sizeLimit(source, target protocol.GroupState) {
 func (c *comparison) service(source, target protocol.GroupState) {
 	old, next := source.Service, target.Service
 	if old == nil || next == nil {
-		c.notef("a group runs release 0.4.0, so passwords, permissions, redundancy and most limits " +
-			"are not compared")
-		return
+		return // a group has not answered, which is a refusal
 	}
 	if next.SyncStandbys < old.SyncStandbys {
 		c.riskf("group %s of %s acknowledges writes with %s, and %s with %d", target.Group, c.to,

@@ -29,7 +29,7 @@ const (
 	KindFence    Kind = "fence"
 	KindResume   Kind = "resume"
 	KindEnd      Kind = "end"
-	KindRelay    Kind = "relay" // release 0.4.0 refuses it
+	KindRelay    Kind = "relay"
 	KindRetire   Kind = "retire"
 )
 

@@ -36,7 +36,7 @@ type Answer struct {
 	// Members are those that the group last had, as far as it remembers.
 	Members []admin.GroupMember `json:"members,omitempty"`
 
-	// Scanned is false in an answer of release 0.5.0, which also lacks the following fields.
+	// Scanned is always set, because release 0.9.0 otherwise ignores the following fields.
 	Scanned    bool       `json:"scanned,omitempty"`
 	Committed  wal.LSN    `json:"committed,omitempty"` // of the open group
 	Membership Membership `json:"membership,omitzero"` // unless the group is a shard
@@ -46,7 +46,7 @@ type Answer struct {
 	// Archived is the end of the restored history in the archive as this machine sees it.
 	Archived wal.Position `json:"archived,omitzero"`
 
-	// Release 0.6.0 lacks these. The first three are those of [admin.RestoreNode].
+	// The first three are those of [admin.RestoreNode].
 	FreeBytes   *int64              `json:"free_bytes,omitempty"`
 	ApplyDelay  time.Duration       `json:"apply_delay,omitempty"`
 	Quarantined []string            `json:"quarantined,omitempty"`
