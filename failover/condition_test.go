@@ -71,25 +71,6 @@ func TestConditionNeverHandsBack(t *testing.T) {
 	}
 }
 
-// R18: an older release draws the same conclusion from a heartbeat as from a survey.
-func TestConditionAsOlderReleasesSeeIt(t *testing.T) {
-	for _, c := range allConditions() {
-		var b Beat
-		var a Answer
-		var s FailoverStatus
-		b.SetCondition(c)
-		a.SetCondition(c)
-		s.SetCondition(c)
-		b.Reported, a.Reported = nil, nil
-		c.Exiting, c.KeepsDelay = false, false // the node itself enforces these
-		for _, seen := range []Condition{b.Condition(), s.condition(a)} {
-			if (seen.CheckLead("a", ByElection, false) == nil) != (c.CheckLead("a", ByElection, false) == nil) {
-				t.Fatalf("%+v is seen as %+v", c, seen)
-			}
-		}
-	}
-}
-
 // R11, R30: only its own failed attempt lets a blank candidate disregard the token.
 func TestFirstStartAfterTokenTimeout(t *testing.T) {
 	m := NewMachine(MachineOptions{Node: "a", Nodes: []string{"a", "b"}, Shared: true})

@@ -28,9 +28,8 @@ func replacing(t *testing.T) *Members {
 	return m
 }
 
-// An older release passes the settings on without the intent, and as the active it writes newer
-// ones.
-func TestIntentSurvivesOlderRelease(t *testing.T) {
+// A stored record may lack the intent, although its settings are newer.
+func TestIntentMergesApartFromSettings(t *testing.T) {
 	m := replacing(t)
 	relayed := *m
 	relayed.Intent = Intent{}
@@ -55,7 +54,7 @@ func TestIntentSurvivesOlderRelease(t *testing.T) {
 	if huge := (Intent{Epoch: 99, OldIncarnation: strings.Repeat("x", maxIntentBytes)}); m.Merge(&Members{Intent: huge}) != m {
 		t.Error("an oversized intent was adopted")
 	}
-	// The older release has finished the move, and later moved the group back to a.
+	// The move has ended, and the group has later moved back to a.
 	m.Incarnations = map[string]Lineage{"a": Lineage{Number: 1, Present: "a1"}.Next("a2")}
 	if r, pending := m.Replacing(); pending {
 		t.Errorf("%v is pending again", r)

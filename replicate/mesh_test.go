@@ -52,8 +52,8 @@ func TestHandshake(t *testing.T) {
 	}{
 		{name: "good", change: func(a, b *MeshOptions) {}},
 		{name: "newer dialer", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = ProtocolVersion+1, 1 }},
-		{name: "version", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = 99, 99 }, code: RefuseVersion, words: "versions 99 to 99"},
-		{name: "version of acceptor", change: func(a, b *MeshOptions) { b.Version, b.MinVersion = 99, 99 }, code: RefuseVersion, words: "versions 2 to 9, but node b speaks 99 to 99"},
+		{name: "version", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = 99, 99 }, code: RefuseVersion, words: "node b is more than one release behind node a"},
+		{name: "version of acceptor", change: func(a, b *MeshOptions) { b.Version, b.MinVersion = 99, 99 }, code: RefuseVersion, words: "stop all nodes"},
 		{name: "cluster", change: func(a, b *MeshOptions) { a.Cluster = "other" }, code: RefuseCluster, words: `"other"`},
 		{name: "not a peer", change: func(a, b *MeshOptions) { b.Peers = nil }, code: RefuseNode, words: "not in the peer list"},
 		{name: "own name", change: func(a, b *MeshOptions) { a.Node, a.Peers = "b", []Peer{{Name: "c"}} }, code: RefuseNode, words: "both nodes are named b"},
@@ -383,34 +383,6 @@ func TestDuplicateSessions(t *testing.T) {
 	_, _, err = dialByHand(t, n, "b", 2)
 	must(t, err) // the old session is gone now
 	eventually(t, "the new incarnation", func() bool { return connected(b, "a") })
-}
-
-// New messages are sent only to peers that support them, because nodes are upgraded one at a time
-// and older versions decode strictly.
-func TestSpeaks(t *testing.T) {
-	n := newTestNet(t)
-	n.change = func(o *MeshOptions) {
-		if o.Node == "b" {
-			o.Version = ProtocolVersion - 1
-		}
-	}
-	a := n.start("a", "a", "b", "c")
-	if a.Speaks("b", ProtocolVersion-1) {
-		t.Error("a peer that was never connected speaks something")
-	}
-	b, c := n.start("b", "a", "b", "c"), n.start("c", "a", "b", "c")
-	waitConnected(t, a, "b", "c")
-	waitConnected(t, c, "a", "b")
-	for _, want := range []struct {
-		on      *Mesh
-		peer    string
-		version int
-		speaks  bool
-	}{{a, "b", ProtocolVersion, false}, {a, "b", ProtocolVersion - 1, true}, {a, "c", ProtocolVersion, true}, {c, "a", ProtocolVersion, true}, {b, "a", ProtocolVersion, false}, {a, "d", 1, false}} {
-		if got := want.on.Speaks(want.peer, want.version); got != want.speaks {
-			t.Errorf("%s to %s: speaks %d: %t", want.on.o.Node, want.peer, want.version, got)
-		}
-	}
 }
 
 // W13: a reader that is stuck makes the write deadline close the session.

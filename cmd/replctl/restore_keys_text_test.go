@@ -134,28 +134,6 @@ func TestCommandsKeepWhatIsIncomplete(t *testing.T) {
 	}
 }
 
-// R37: no advice leads to a refusal or promises too much if release 0.8.0 has a part in the run.
-func TestAdviceWithOlderNodes(t *testing.T) {
-	g := groupWithMistake("g", admin.KeyCounts{Deleted: 1, Differs: 1})
-	r := finishedKeyRestore("CLEAR", g)
-	const promise, replace = "no key returns twice", "--replace --plan"
-	if text := r.text(); !strings.Contains(text, promise) || !strings.Contains(text, replace) {
-		t.Error(text)
-	}
-	r.resume = runStarts{"g": g.Start}
-	if text := r.text(); strings.Contains(text, promise) {
-		t.Error(text)
-	}
-	g.older = true
-	if text := r.text(); strings.Contains(text, replace) {
-		t.Error(text)
-	}
-	r.through.lsn = 8
-	if err := r.checkOlderNodes(); err == nil || strings.Contains(err.Error(), "omit") {
-		t.Error(err)
-	}
-}
-
 // R37: --routine is offered only if it would excuse something, and a plan says what it cannot see.
 func TestPlanNamesItsLimits(t *testing.T) {
 	g := groupWithMistake("g", admin.KeyCounts{Restored: 1, Outdated: 1})

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"repld/internal/operate/admin"
 	"repld/wal"
@@ -84,62 +83,6 @@ func TestSkippingDoesNotSettleAnEarlierDifference(t *testing.T) {
 	}
 }
 
-func TestResultOfOlderReleaseSkipsOnlyIntendedLag(t *testing.T) {
-	for name, c := range map[string]struct {
-		change  func(*admin.NodeStatus)
-		skipped bool
-	}{
-		"lagged":             {func(*admin.NodeStatus) {}, true},
-		"held":               {func(n *admin.NodeStatus) { n.ApplyDelay, n.Hold = 0, new(admin.ReplayHold) }, true},
-		"hot":                {func(n *admin.NodeStatus) { n.ApplyDelay = 0 }, false},
-		"overdue":            {func(n *admin.NodeStatus) { n.ApplyDelay = time.Second }, false},
-		"unreachable":        {func(n *admin.NodeStatus) { n.Error = "no answer" }, false},
-		"failed to read":     {func(n *admin.NodeStatus) { n.Applied = wal.Position{Epoch: 1, LSN: 5} }, false},
-		"promoted meanwhile": {func(n *admin.NodeStatus) { n.Role = admin.RoleActive }, false},
-	} {
-		n := admin.NodeStatus{Node: "c", Role: admin.RoleStandby, ApplyDelay: time.Hour, Applied: wal.Position{Epoch: 1, LSN: 4}}
-		c.change(&n)
-		out := reportOf("11-").VerifyResult
-		markSkipped(&out, []admin.NodeStatus{n}, time.Minute)
-		if d := out.Nodes[2]; d.Skipped != c.skipped || d.Error == "" || out.OK {
-			t.Errorf("%s: %+v", name, out)
-		}
-	}
-}
-
-// A node of release 0.8.0 refuses the request to skip, and does not mark a node as skipped.
-func TestLaggedLogOnlyWithOlderNode(t *testing.T) {
-	for log, want := range map[string]verifyOutcome{"in": outcomePartial, "not-in": outcomeFailed} {
-		type olderRequest struct {
-			WaitSeconds float64 `json:"wait_seconds"`
-		}
-		api := admin.NewServer(admin.Options{Active: func() bool { return true }})
-		admin.Status.Handle(api, func(context.Context, admin.Scope) (admin.ClusterStatus, error) {
-			c := admin.NodeStatus{Node: "c", Role: admin.RoleStandby, ApplyDelay: time.Hour}
-			return admin.ClusterStatus{Nodes: []admin.NodeStatus{c}}, nil
-		})
-		out := reportOf("11-").VerifyResult
-		older := admin.Op[olderRequest, admin.VerifyResult]{Path: admin.Verify.Path, Field: admin.Verify.Field}
-		older.Handle(api, func(_ context.Context, r olderRequest, _ func(admin.Event)) (admin.VerifyResult, error) {
-			if r.WaitSeconds == 0 {
-				t.Error("the node would wait for the whole delay")
-			}
-			return out, nil
-		})
-		admin.CheckReceipt.Handle(api, func(_ context.Context, r admin.ReceiptRequest, _ func(admin.Event)) (admin.ReceiptResult, error) {
-			if r.Receipt != out.Mark.String() {
-				t.Errorf("receipt %s", r.Receipt)
-			}
-			return admin.ReceiptResult{Nodes: []admin.ReceiptVerdict{{Node: "a", Verdict: "in"}, {Node: "c", Verdict: log}}}, nil
-		})
-		a := newApp(ioStreams{out: io.Discard, err: io.Discard})
-		r, err := a.verifyGroup(t.Context(), admin.NewClientOver("a", handlerTransport{api}), admin.VerifyRequest{SkipLagged: true})
-		if err != nil || r.Outcome != want {
-			t.Errorf("%s: %+v, %v", log, r, err)
-		}
-	}
-}
-
 // The node that runs the verification stops for its own damage, before or after the result.
 func TestDamageIsReportedAlthoughItsNodeStops(t *testing.T) {
 	for _, ended := range []error{nil, io.ErrUnexpectedEOF} {
@@ -177,19 +120,5 @@ func TestVerifyNamesTheGroupsThatItLeavesOut(t *testing.T) {
 		if err != nil || r.Outcome != outcomeEqual || strings.Contains(r.Summary, "for orders") != (group == "") {
 			t.Errorf("--group %q: %s, %v", group, r.Summary, err)
 		}
-	}
-}
-
-func TestLimitOfOlderNodeGrowsWithTheState(t *testing.T) {
-	nodes := []admin.NodeStatus{{StateBytes: 1 << 20}, {StateBytes: 400 << 20}}
-	for rate, want := range map[int64]time.Duration{0: 230 * time.Second, 100 << 20: 38 * time.Second} {
-		if got := digestLimit(nodes, rate); got != want {
-			t.Errorf("rate %d: %v, want %v", rate, got, want)
-		}
-	}
-	r := reportOf("11-")
-	r.Nodes[2].Error = "no digest within 30s: not digested yet"
-	if got, summary := r.judge(nil); got != outcomeIncomplete || !strings.Contains(summary, "longer --wait") {
-		t.Errorf("%s, %s", got, summary)
 	}
 }

@@ -14,8 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// transport carries Raft's requests in the wire format of raft.NetworkTransport, which older
-// versions use:
+// transport carries Raft's requests in the wire format of raft.NetworkTransport:
 //
 //	request  kind u8 | msgpack | for a snapshot, its bytes
 //	answer   msgpack of an error's text, "" for none | msgpack

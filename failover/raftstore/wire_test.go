@@ -41,8 +41,8 @@ func (s networkTransportStreams) Accept() (net.Conn, error) {
 }
 
 // Every kind of request works in both directions between this transport and raft.NetworkTransport,
-// which version 0.1.0 uses.
-func TestTransportOfOlderPrograms(t *testing.T) {
+// whose wire format it keeps.
+func TestTransportHasTheFormatOfRaft(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 
 	"repld/failover"
 	"repld/failover/raftstore"
-	"repld/internal/group/peers"
 	"repld/replicate"
 )
 

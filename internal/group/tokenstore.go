@@ -12,7 +12,6 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group/diskhealth"
 	"repld/internal/group/election"
-	"repld/internal/group/peers"
 	"repld/replicate"
 )
 

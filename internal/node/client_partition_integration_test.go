@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/group/peers"
-	"repld/internal/redis/forward"
 	"repld/test/support/bubble"
 )
 
@@ -51,15 +49,8 @@ func testIsolatedNodeNotifiesClients(t *testing.T, role string) {
 // nodes.
 func TestClientsCannotExhaustLinks(t *testing.T) { bubble.Test(t, testClientsCannotExhaustLinks) }
 func testClientsCannotExhaustLinks(t *testing.T) {
-	c, _, active, standby := forwardingCluster(t)
+	c, _, _, standby := forwardingCluster(t)
 	m := c.nodes[standby]
-	for range 300 { // as a standby of protocol version 4 opens them
-		stream, err := m.mesh.Open(t.Context(), active, peers.StreamForward, m.o.Group)
-		requireNoError(t, err)
-		l, err := forward.New(t.Context(), stream, forward.VersionOutcomes)
-		requireNoError(t, err)
-		defer l.Abort()
-	}
 	for range 300 {
 		if m.client(t).ask("WATCH k", "+OK"); t.Failed() {
 			return

@@ -16,7 +16,6 @@ import (
 	"repld/internal/group/verify"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
-	"repld/replicate"
 	"repld/test/support/bubble"
 )
 
@@ -236,7 +235,7 @@ func TestSwitchoverPlanAppliesPromotionRule(t *testing.T) {
 		c.start("c")
 		c.waitSettled("a")
 		until(t, func() error {
-			if !c.nodes["b"].mesh.Speaks("c", replicate.ProtocolVersion) {
+			if !c.nodes["b"].mesh.Connected("c") {
 				return errors.New("b has no session with c") // a plan sees only those of a
 			}
 			return switchover(true)

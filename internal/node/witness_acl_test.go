@@ -53,7 +53,7 @@ func expectNoDataAccess(t *testing.T, w *Witness) {
 		}
 		return nil
 	})
-	for _, kind := range []string{peers.StreamForward, peers.StreamLinks, peers.StreamLog, "of-a-later-version"} {
+	for _, kind := range []string{peers.StreamLinks, peers.StreamLog, "of-a-later-version"} {
 		s, err := w.mesh.Open(t.Context(), "a", kind, "default")
 		if err != nil {
 			t.Fatal(err)

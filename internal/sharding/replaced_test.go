@@ -106,14 +106,6 @@ func TestUnappliedLogIsData(t *testing.T) {
 	}
 }
 
-func TestOldReleasePreventsRestore(t *testing.T) {
-	d := NewDirectory(twoGroupOptions("a"))
-	d.mu.polled[Endpoint{"b", "b"}] = pollResult{Version: 1}
-	if err := d.CheckRestore("g1"); !strings.Contains(fmt.Sprint(err), "node b runs a release") {
-		t.Errorf("got %v", err)
-	}
-}
-
 // A restored node adds a member only once that has no copy.
 func TestMemberIsInvitedWhenItWaits(t *testing.T) { bubble.Test(t, testMemberIsInvitedWhenItWaits) }
 func testMemberIsInvitedWhenItWaits(t *testing.T) {

@@ -122,7 +122,7 @@ func TestForwardedWritesRunOnce(t *testing.T) {
 	t.Run("this release", func(t *testing.T) { testForwardedWritesRunOnce(t, "") })
 	t.Run("active of the last release", func(t *testing.T) {
 		testenv.Long(t)
-		testForwardedWritesRunOnce(t, cluster.Released(t, cluster.Releases[len(cluster.Releases)-1]))
+		testForwardedWritesRunOnce(t, cluster.Released(t, cluster.LastRelease))
 	})
 }
 

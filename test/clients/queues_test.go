@@ -287,7 +287,7 @@ func TestJobQueues(t *testing.T) {
 // others run the last release. Those two are then upgraded, and the upgrade is finalized.
 func TestJobQueuesWithLastRelease(t *testing.T) {
 	testenv.Long(t)
-	old := cluster.Released(t, cluster.Releases[len(cluster.Releases)-1])
+	old := cluster.Released(t, cluster.LastRelease)
 	current := cluster.Binary(t, "repld")
 	t.Run("old standby", func(t *testing.T) { testMixedJobQueues(t, old, current) })
 	t.Run("old active", func(t *testing.T) { testMixedJobQueues(t, current, old) })

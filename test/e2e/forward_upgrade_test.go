@@ -5,8 +5,7 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,102 +15,107 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/support/cluster"
+	"repld/test/support/cluster/harness"
 )
 
-// A cluster of a release is upgraded node by node while clients write through the sockets of old
-// and new standbys. They see no error, and each write is executed once and in order (R21).
-func TestUpgradeUnderForwardedWrites(t *testing.T) {
+// A cluster of the last release is upgraded and downgraded node by node with that release's replctl.
+// Meanwhile, clients write and publish through its agent, and write through old and new standbys.
+// They see no error, each write is executed once and in order (R21), and each message arrives.
+func TestUpgradeAndDowngradeUnderLoad(t *testing.T) {
 	t.Parallel()
-	for _, release := range cluster.Releases[1:] { // the first cannot forward
-		t.Run(release, func(t *testing.T) { testUpgradeUnderForwardedWrites(t, release) })
+	old, current := cluster.Released(t, cluster.LastRelease), cluster.Binary(t, "repld")
+	cluster.ReleasedReplctl(t, cluster.LastRelease)
+	c := cluster.Initialized(t, harness.Spec{Repld: old, Init: harness.Init{Archive: true}})
+	agent := c.Connect(c.StartAgent(c.UserFolder("app")).OverSocket())
+	replctl := func(n *cluster.Node, args ...string) {
+		t.Helper()
+		_, err := n.Replctl(t.Context(), args...)
+		cluster.Must(t, err)
 	}
-}
-
-func testUpgradeUnderForwardedWrites(t *testing.T, release string) {
-	old, current := cluster.Released(t, release), cluster.Binary(t, "repld")
-	forwardsRights := release != "c37610b"
-	users := filepath.Join(t.TempDir(), "users.acl")
-	if err := os.WriteFile(users, []byte("user shop on >secret ~cart:* +@all\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c := cluster.Processes(t, cluster.Spec{
-		Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Forward: true, Token: "{store: raft}",
-		Failover: "  startup: 1s\n  backoff: 0s", Client: "  acl_file: " + users + "\n",
-	})
-	for _, n := range c.Nodes() {
-		n.Kill()
-	}
-	for _, n := range c.Nodes() {
-		n.Wipe()
-		n.Upgrade(old)
-		if err := n.TryStart(); err != nil {
-			t.Fatal(err)
+	clientsOf := func(nodes []*cluster.Node) map[string]*redis.Client {
+		clients := map[string]*redis.Client{"agent": agent}
+		for _, n := range nodes {
+			clients[n.Name] = c.Connect(n.OverSocket(c.User("app")))
 		}
+		return clients
 	}
-	active, _ := c.WaitActive(0, time.Minute)
-	first, second, last := c.Others(active.Name)[0], c.Others(active.Name)[1], active
-	first.WaitCaughtUp(active, time.Minute)
-	second.WaitCaughtUp(active, time.Minute)
-	replace := func(n *cluster.Node, bin string) {
-		whileCounting(t, c.Others(n.Name), func() {
+	replace := func(n *cluster.Node, program string) {
+		whileCounting(t, clientsOf(c.Others(n.Name)), func() {
+			replctl(n, "drain")
 			n.Stop()
-			n.Upgrade(bin)
+			n.Upgrade(program)
 			n.Start()
-			n.WaitCaughtUp(active, time.Minute)
+			replctl(n, "wait")
+			c.WaitHealthy()
 		})
 	}
-	switchTo := func(n *cluster.Node) {
-		whileCounting(t, c.Nodes(), func() { active.MustSwitchover(n.Name) })
-		active = n
+	// switchTo makes active the active, and tries what depends on the release of a standby.
+	switchTo := func(active, standby *cluster.Node) {
+		whileCounting(t, clientsOf(c.Nodes()), func() { replctl(standby, "switchover", active.Name) })
+		messagesArrive(t, active, standby)
+		largeValuesArrive(t, standby)
 	}
-
-	replace(first, current)
-	if forwardsRights {
-		restrictedScriptFails(t, first, "no permissions")
-	} else {
-		restrictedScriptFails(t, first, "replctl switchover")
-	}
-	messagesArrive(t, active, first)
-	largeValuesArrive(t, first)
-	switchTo(first)
-	messagesArrive(t, active, second)
-	largeValuesArrive(t, second)
-	awaitOldStandbyAlarm(t, active, !forwardsRights)
-	replace(second, current)
-	largeValuesArrive(t, second)
-	restrictedScriptFails(t, second, "no permissions")
-	switchTo(last) // a step back: the old version takes over a state with saved replies
-	switchTo(first)
-	if releasedBefore(release, firstWithCurrentState) {
-		finalizeIsRefused(t, active, "node "+last.Name+" runs an older version")
-	}
-	replace(last, current)
-	awaitOldStandbyAlarm(t, active, false)
-	whileCounting(t, c.Nodes(), func() { finalizeUpgradeFrom(t, active, release) })
-	switchTo(second)
-	active.Verify()
+	first, second, third := c.Node("a"), c.Node("b"), c.Node("c")
+	whilePublishing(t, agent, func() {
+		for _, program := range []string{current, old} {
+			replace(first, program)
+			switchTo(first, second)
+			switchTo(second, first)
+			replace(second, program)
+			replace(third, program)
+			replctl(first, "verify")
+		}
+	})
 }
 
-// whileCounting runs step while a client at each node increments a counter of its own.
-func whileCounting(t *testing.T, nodes []*cluster.Node, step func()) {
+// whilePublishing runs step while client publishes numbers, all of which must reach a subscriber.
+func whilePublishing(t *testing.T, client *redis.Client, step func()) {
+	t.Helper()
+	subscriber := client.Subscribe(t.Context(), "numbers")
+	defer func() { _ = subscriber.Close() }()
+	_, err := subscriber.ReceiveTimeout(t.Context(), waitLong)
+	cluster.Must(t, err)
+	var stop atomic.Bool
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop.Store(true)
+	running.Go(func() {
+		n := 0
+		for tick := time.Tick(2 * time.Millisecond); !stop.Load(); n++ {
+			<-tick
+			if err := client.Publish(t.Context(), "numbers", n).Err(); err != nil {
+				t.Errorf("publish %d: %v", n, err)
+				return
+			}
+			got, err := subscriber.ReceiveTimeout(t.Context(), waitLong)
+			if m, ok := got.(*redis.Message); !ok || m.Payload != strconv.Itoa(n) {
+				t.Errorf("the subscriber gets %v, %v; want message %d", got, err, n)
+				return
+			}
+		}
+		t.Logf("%d messages have arrived", n)
+	})
+	step()
+}
+
+// whileCounting runs step while each client increments the counter of its name.
+func whileCounting(t *testing.T, clients map[string]*redis.Client, step func()) {
 	t.Helper()
 	var stop atomic.Bool
-	var clients sync.WaitGroup
-	defer clients.Wait()
+	var running sync.WaitGroup
+	defer running.Wait()
 	defer stop.Store(true)
-	for _, n := range nodes {
+	for name, client := range clients {
 		started := make(chan struct{})
-		clients.Go(func() {
-			client := redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, MaxRetries: -1, ReadTimeout: waitLong})
-			defer func() { _ = client.Close() }()
-			count, err := client.Incr(t.Context(), n.Name).Result()
+		running.Go(func() {
+			count, err := client.Incr(t.Context(), name).Result()
 			close(started)
 			for last := false; err == nil && !last; count += 3 {
 				last = stop.Load() // one more round after the step
-				err = countThree(t.Context(), client, n.Name, count)
+				err = countThree(t.Context(), client, name, count)
 			}
 			if err != nil {
-				t.Errorf("client of %s: %v", n.Name, err)
+				t.Errorf("client of %s: %v", name, err)
 			}
 		})
 		<-started
@@ -140,8 +144,7 @@ func countThree(ctx context.Context, client *redis.Client, key string, count int
 // largeValuesArrive forwards messages that exceed a window, and reads that fill several answers.
 func largeValuesArrive(t *testing.T, standby *cluster.Node) {
 	t.Helper()
-	client := redis.NewClient(&redis.Options{Network: "unix", Addr: standby.Socket, MaxRetries: -1, ReadTimeout: waitLong})
-	defer func() { _ = client.Close() }()
+	client := standby.Redis()
 	value := strings.Repeat(standby.Name, 400<<10)
 	if err := client.Set(t.Context(), "large", value, 0).Err(); err != nil {
 		t.Fatal(err)
@@ -189,25 +192,4 @@ func messagesArrive(t *testing.T, active, standby *cluster.Node) {
 	}
 	_ = subscriber.Close()
 	awaitCount(0)
-}
-
-func restrictedScriptFails(t *testing.T, n *cluster.Node, want string) {
-	t.Helper()
-	shop := redis.NewClient(&redis.Options{Network: "unix", Addr: n.Socket, Username: "shop", Password: "secret", ReadTimeout: waitLong})
-	defer func() { _ = shop.Close() }()
-	err := shop.Eval(t.Context(), "return redis.call('SET', 'salary', 0)", nil).Err()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("restricted script at %s: %v, want an error with %q", n.Name, err, want)
-	}
-}
-
-func awaitOldStandbyAlarm(t *testing.T, active *cluster.Node, raised bool) {
-	t.Helper()
-	cluster.Until(t, time.Minute, func() error {
-		status, err := active.Status()
-		if err == nil && strings.Contains(fmt.Sprint(status.Alarms), "ACL rules do not apply") != raised {
-			err = fmt.Errorf("alarms are %q", status.Alarms)
-		}
-		return err
-	})
 }

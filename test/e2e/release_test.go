@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,36 +10,11 @@ import (
 	"repld/test/support/cluster"
 )
 
-// TestUpgradeFromRelease performs a rolling upgrade from each release under writes, with
-// automatic failovers from old to new, new to old and new to new nodes. An old node never receives
-// anything that it cannot understand, so a node can also be downgraded until the upgrade is
-// finalized.
-func TestUpgradeFromRelease(t *testing.T) {
+// TestFailoversDuringUpgrade performs a rolling upgrade under writes, with automatic failovers from
+// old to new, new to old and new to new nodes, and downgrades one node in between.
+func TestFailoversDuringUpgrade(t *testing.T) {
 	t.Parallel()
-	for _, release := range cluster.Releases {
-		t.Run(release, func(t *testing.T) { testUpgradeFrom(t, release) })
-	}
-}
-
-// firstWithCurrentState is the first release whose new clusters have the current state version.
-const firstWithCurrentState = "34d5455d"
-
-func releasedBefore(release, other string) bool {
-	return slices.Index(cluster.Releases, release) < slices.Index(cluster.Releases, other)
-}
-
-// finalizeUpgradeFrom finalizes the upgrade of a cluster that release has created.
-func finalizeUpgradeFrom(t *testing.T, active *cluster.Node, release string) {
-	t.Helper()
-	want := "already has version 6"
-	if releasedBefore(release, firstWithCurrentState) {
-		want = "now has version 6"
-	}
-	expectReplctl(t, active, want, "upgrade", "finalize")
-}
-
-func testUpgradeFrom(t *testing.T, release string) {
-	old, now := cluster.Released(t, release), cluster.Binary(t, "repld")
+	old, now := cluster.Released(t, cluster.LastRelease), cluster.Binary(t, "repld")
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Failover: "  backoff: 0s\n"})
 	for _, n := range c.Nodes() {
 		n.Kill()
@@ -99,30 +73,15 @@ func testUpgradeFrom(t *testing.T, release string) {
 	killed(now)
 	back := c.Others(active.Name)[0]
 	replace(back, old) // downgrade
-	push := func() error { return active.Redis().LPush(t.Context(), "queue", "job").Err() }
-	if release == "c9e2632" { // it has no lists
-		if err := push(); err == nil || !strings.Contains(err.Error(), "node "+back.Name+" ") {
-			t.Fatalf("a list is written while node %s cannot read it, or the refusal does not name it: %v", back.Name, err)
-		}
-	}
+	cluster.Must(t, active.Redis().LPush(t.Context(), "queue", "job").Err())
 	killed(now)
 	if active == back {
 		killed(now)
 	} else {
 		replace(back, now)
 	}
-	if err := push(); err != nil {
-		t.Fatalf("all nodes know lists by now: %v", err)
-	}
 	job := strings.Repeat("j", 70_000)
-	if releasedBefore(release, "a0e0f634") {
-		if err := active.Redis().SAdd(t.Context(), "jobs", job).Err(); err == nil ||
-			!strings.Contains(err.Error(), "run replctl upgrade finalize") {
-			t.Fatalf("a long member before the upgrade is finalized: %v", err)
-		}
-		wantInReply(t, active.Redis(), "run replctl upgrade finalize", "CONFIG", "SET", "json-enabled", "yes")
-	}
-	finalizeUpgradeFrom(t, active, release)
+	expectReplctl(t, active, "already has version 6", "upgrade", "finalize")
 	wantInReply(t, active.Redis(), "ERR unknown command", "JSON.GET")
 	wantReply(t, active, "OK", "CONFIG", "SET", "json-enabled", "yes")
 	wantReply(t, active, "OK", "JSON.SET", "doc", "$", chunkedDocument)

@@ -167,25 +167,6 @@ func TestSalvageRefusesUnmatchedException(t *testing.T) {
 	c.expect("3", "DBSIZE")
 }
 
-// A node of release 0.8.0 takes all keys from one moment, and the output says so.
-func TestRestoreKeysOnOlderNode(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
-	nodes := cluster.Hot("a")
-	nodes[0].Repld = cluster.Released(t, "17c245d7")
-	c := &undoCluster{cluster.Processes(t, cluster.Spec{Nodes: nodes}), t}
-	n := c.active()
-	c.do("MSET", "k1", 1, "k2", 1)
-	c.do("DEL", "k1")
-	c.do("INCR", "k2")
-	c.do("DEL", "k2")
-	const restore = "replctl restore --keys 'k*' --before 'DEL k*' --since 1h --plan"
-	c.find(c.shell(n, restore+" --replace", 5), "upgrade it")
-	out := c.shell(n, c.find(c.shell(n, restore, 0), printedRestore), 3)
-	c.find(out, `(?s)has release 0.8.0.*outdated +0 +"k2"`)
-	c.expect("[1 1]", "MGET", "k1", "k2")
-}
-
 // R37: a mistake is one series in all groups, although it pauses in one of them.
 func TestRestoreKeysOfSeveralGroups(t *testing.T) {
 	t.Parallel()

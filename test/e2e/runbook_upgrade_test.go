@@ -19,13 +19,9 @@ import (
 	"repld/test/support/cluster"
 )
 
-const (
-	// lastWithDerivedShrink is 0.9.0, whose pairs continue with one copy by default.
-	lastWithDerivedShrink = "0925cbc1"
-	conversionSection     = "Turn the witness into a data node"
-)
+const conversionSection = "Turn the witness into a data node"
 
-// pairUpgradeRunbooks begin with the programs of [lastWithDerivedShrink].
+// pairUpgradeRunbooks begin with 0.9.0, whose pairs continue with one copy by default.
 var pairUpgradeRunbooks = []runbook{
 	{"third-data-node", slices.Concat(in("upgrade.md", "Rolling upgrade"), in("witness.md", conversionSection)), func(s *site) {
 		u := beginPairUpgrade(s)
@@ -62,7 +58,7 @@ var pairUpgradeRunbooks = []runbook{
 // once without one. No acknowledged write may be lost. Rule: R41.
 func TestPairUpgrade(t *testing.T) {
 	image := makeImage(t)
-	installPrograms(t, image, cluster.Released(t, lastWithDerivedShrink), cluster.ReleasedReplctl(t, lastWithDerivedShrink))
+	installPrograms(t, image, cluster.Released(t, cluster.LastRelease), cluster.ReleasedReplctl(t, cluster.LastRelease))
 	followAll(t, image, len(pairUpgradeRunbooks), pairUpgradeRunbooks)
 }
 
@@ -96,7 +92,7 @@ func beginPairUpgrade(s *site) *pairUpgrade {
 		s.t.Fatalf("the guide begins with %q", line)
 	}
 	for _, h := range s.hosts {
-		installPrograms(s.t, h.root, cluster.Binary(s.t, "repld"), cluster.Binary(s.t, "replctl"))
+		h.installCurrentPrograms()
 	}
 	u.checkConfig = u.guide.next()
 	s.host("w").do(u.checkConfig)

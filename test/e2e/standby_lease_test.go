@@ -15,50 +15,6 @@ import (
 	"repld/test/support/cluster"
 )
 
-// R32: under an active of 0.4.0 all reads are forwarded.
-func TestStandbyLeaseBesideOlderRelease(t *testing.T) {
-	t.Parallel()
-	old := cluster.Released(t, "730195fe")
-	c := cluster.Processes(t, cluster.Spec{
-		Nodes: cluster.Hot("a", "b"), K: 1, Forward: true,
-		ExtraConfig: func(n *cluster.Node) string {
-			if n.Repld == old {
-				return ""
-			}
-			return "client: {standby_lease: true}\n"
-		},
-	})
-	a, b := c.Node("a"), c.Node("b")
-	awaitState := func(want string) {
-		cluster.Until(t, waitLong, func() error {
-			s, err := b.Status()
-			if err == nil && s.StandbyLease.State != want {
-				err = fmt.Errorf("the lease is %q, want %q", s.StandbyLease.State, want)
-			}
-			return err
-		})
-	}
-	promoteWith := func(binary string) {
-		a.Kill()
-		a.Upgrade(binary)
-		a.Start()
-		c.WaitMeshed()
-		a.MustPromote()
-	}
-	promoteWith(old) // so that the cluster has a state version that this release can read
-	wantReply(t, a, "OK", "SET", "k", "first")
-
-	promoteWith(cluster.Binary(t, "repld"))
-	wantReply(t, a, "OK", "SET", "k", "new")
-	awaitState(admin.StandbyLeaseValid)
-	wantReply(t, b, "new", "GET", "k")
-
-	promoteWith(old)
-	wantReply(t, a, "OK", "SET", "k", "old")
-	wantReply(t, b, "old", "GET", "k")
-	awaitState("active-too-old")
-}
-
 // R31, R32: a restore in place completes although the standby has a lease. The standby then returns
 // no value of the replaced history, and gets a lease in the restored one.
 func TestStandbyLeaseAcrossRestore(t *testing.T) {

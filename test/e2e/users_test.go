@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -179,51 +178,4 @@ func TestUsersOfShards(t *testing.T) {
 	replctlFails(t, a, "omit --group", append(rotate, "--group", "g1")...)
 	repeatReplctl(t, a, rotate...)
 	repeatReplctl(t, a, append(rotate, "--finish")...)
-}
-
-// A standby works with an active of 6c6602c3, which has no users. Users are refused until the
-// upgrade is finalized, and that release then refuses the state.
-func TestUsersDuringUpgrade(t *testing.T) {
-	t.Parallel()
-	old, current := cluster.Released(t, "6c6602c3"), cluster.Binary(t, "repld")
-	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b"), K: 1})
-	a, b := c.Node("a"), c.Node("b")
-	reinstall(c, map[string]string{"a": old, "b": old})
-	a.MustPromote()
-	wantReply(t, a, "OK", "SET", "k", "v")
-	config, err := os.ReadFile(b.Config())
-	cluster.Must(t, err)
-	c.Spec.Client = "  replicated_users: true\n" // from the next start of a node on
-	upgrade := func(n, active *cluster.Node) {
-		n.Stop()
-		n.Upgrade(current)
-		n.Start()
-		c.WaitMeshed()
-		n.WaitCaughtUp(active, waitLong)
-	}
-	refuses := func(n *cluster.Node, want string, command ...any) {
-		t.Helper()
-		if err := n.Redis().Do(t.Context(), command...).Err(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Fatalf("%v: %v, want %q", command, err, want)
-		}
-	}
-	setUser := []any{"ACL", "SETUSER", "shop", "on", ">s", "+ping"}
-	upgrade(b, a)
-	refuses(b, "WRONGPASS", "AUTH", "shop", "s")
-	refuses(b, "node a runs an older version", setUser...)
-	a.MustSwitchover("b")
-	refuses(b, "replctl upgrade finalize", setUser...)
-	upgrade(a, b)
-	expectReplctl(t, a, "now has version 6", "upgrade", "finalize")
-	wantReply(t, a, "OK", setUser...)
-	wantReply(t, b, "OK", "AUTH", "shop", "s")
-
-	b.Stop()
-	cluster.Must(t, os.WriteFile(b.Config(), config, 0o600)) // it does not know the setting
-	ctx, cancel := context.WithTimeout(t.Context(), waitLong)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, old, "--config", b.Config()).CombinedOutput()
-	if !errors.As(err, new(*exec.ExitError)) || ctx.Err() != nil || !strings.Contains(string(out), "version 6") {
-		t.Fatalf("6c6602c3 does not refuse the state because of its version: %v\n%s", err, out)
-	}
 }

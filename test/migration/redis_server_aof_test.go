@@ -346,7 +346,7 @@ func (s *site) awaitInAOF(dir, text string) {
 
 func TestAOFIsContinuedAfterStopAndTakenByLastRelease(t *testing.T) {
 	t.Parallel()
-	released := cluster.Released(t, cluster.Releases[len(cluster.Releases)-1])
+	released := cluster.Released(t, cluster.LastRelease)
 	s := newSite(t)
 	p, c := s.start(s.repld, appending)
 	addBallast(t, c, 64<<10)

@@ -18,7 +18,6 @@ import (
 // fakePeers records forwarded requests. Each gets one progress event and the result {"node":"x"}.
 type fakePeers struct {
 	sent []string
-	old  bool
 }
 
 func (p *fakePeers) Forward(_ context.Context, node, path string, body io.Reader, emit func(Event)) ([]byte, error) {
@@ -27,8 +26,6 @@ func (p *fakePeers) Forward(_ context.Context, node, path string, body io.Reader
 	emit(Event{Message: "working"})
 	return []byte(`{"done":true,"compact":{"node":"x"},"promote":{"node":"x"},"salvage":{"node":"x"}}`), err
 }
-
-func (p *fakePeers) IsOlderThan(string, int) bool { return p.old }
 
 func send(s *Server, method, path, body string) string {
 	w := httptest.NewRecorder()
@@ -96,15 +93,12 @@ func TestForwarding(t *testing.T) {
 	for _, c := range []struct {
 		name, path, body string
 		holder           string
-		old              bool
 		sent, answer     string
 	}{
 		{name: "no name", path: Compact.Path, answer: here},
 		{name: "own name", path: Compact.Path, body: `{"node":"a"}`, answer: here},
 		{name: "other name", path: Compact.Path, body: `{"node":"b"}`, sent: "b /v1/compact {}",
 			answer: `200 {"message":"working"}` + "\n" + `{"done":true,"compact":{"node":"x",`},
-		{name: "older node", path: Compact.Path, body: `{"node":"b"}`, old: true,
-			answer: `200 {"done":true,"code":"refused","error":"node b runs an older version`},
 		{name: "standby", path: Salvage.Path, body: `{"node":"c","name":"n"}`, holder: "b",
 			sent: `b /v1/salvage {"node":"c","name":"n"}`, answer: `200 {"message":"working"}`},
 		{name: "no active", path: Salvage.Path,
@@ -113,7 +107,7 @@ func TestForwarding(t *testing.T) {
 			answer: `200 {"message":"working"}` + "\n" + `{"done":true,"code":"failed","error":"node b returned no result"}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			peers, audited := &fakePeers{old: c.old}, ""
+			peers, audited := &fakePeers{}, ""
 			s := NewServer(Options{
 				Node: "a", RemoteHolder: func() string { return c.holder }, Peers: peers,
 				Audit: func(_ Caller, verb, _ string) AuditDone { return func(error, ...slog.Attr) { audited += verb } },

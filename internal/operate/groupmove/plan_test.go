@@ -3,7 +3,6 @@ package groupmove
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 
@@ -76,37 +75,6 @@ func TestRecordedMove(t *testing.T) {
 		})
 		if got := fmt.Sprint(p.steps, err); !strings.Contains(got, x.want) || err == nil && (p.add.InPlaceOf != "a" || p.remove.ReplacedBy != "d") {
 			t.Errorf("%+v: got %+v, %v", x, p, err)
-		}
-	}
-}
-
-// An active of release 0.3.0 does not report holds, so the source itself is asked.
-func TestHeldSourceUnderOldActive(t *testing.T) {
-	r := Request{Group: "g1", From: "b", To: "d"}
-	for name, tc := range map[string]struct {
-		recordsMoves, online bool
-		hold                 *admin.ReplayHold
-		err                  error
-		want                 string
-	}{
-		"held":         {false, true, new(admin.ReplayHold), nil, "b is held"},
-		"not held":     {false, true, nil, nil, "<nil>"},
-		"silent":       {false, true, nil, io.EOF, "does not say whether"},
-		"dead":         {false, false, nil, io.EOF, "<nil>"},
-		"newer active": {true, true, nil, io.EOF, "<nil>"},
-	} {
-		g := admin.GroupPlacement{Group: "g1", Active: "a", Open: true, Size: 2, RecordsMoves: tc.recordsMoves, Members: []admin.GroupMember{
-			{Node: "a", Stage: admin.StageMember, Online: true}, {Node: "b", Stage: admin.StageMember, Online: tc.online},
-		}}
-		p, err := r.plan(admin.Placement{Groups: []admin.GroupPlacement{g, {Group: "g2"}}, Nodes: []admin.PlacementNode{{Node: "d", Online: true}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = r.checkHold(p, func() (admin.ClusterStatus, error) {
-			return admin.ClusterStatus{Nodes: []admin.NodeStatus{{Node: "b", Hold: tc.hold}}}, tc.err
-		})
-		if !strings.Contains(fmt.Sprint(err), tc.want) {
-			t.Errorf("%s: got %v, want %s", name, err, tc.want)
 		}
 	}
 }

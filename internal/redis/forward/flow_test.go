@@ -38,7 +38,7 @@ func keepWriting(t *testing.T, m *Mux, channels, size int) {
 
 // R29: on a full stream, every channel sends in every round, whatever the size of its messages.
 func TestChannelsTakeTurns(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, o MuxOptions) {
+	synctest.Test(t, func(t *testing.T) {
 		m := newMux(nil, o)
 		defer m.stopWriting()
 		const writesPerRound = 4
@@ -61,7 +61,7 @@ func TestChannelsTakeTurns(t *testing.T) {
 }
 
 func TestShortMessagePassesLongOnes(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, o MuxOptions) {
+	synctest.Test(t, func(t *testing.T) {
 		m := newMux(nil, o)
 		defer m.stopWriting()
 		keepWriting(t, m, 100, maxWindow)
@@ -76,7 +76,7 @@ func TestShortMessagePassesLongOnes(t *testing.T) {
 // R29: a channel that is not read holds one window, which is charged, and delays no other.
 func TestUnreadChannelHoldsOneWindow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		o := MuxOptions{Windows: true, Memory: membudget.New(membudget.Options{Total: 1 << 30})}
+		o := MuxOptions{Memory: membudget.New(membudget.Options{Total: 1 << 30})}
 		m, _ := muxTo(t, o, func(c *Channel) { _, _ = c.Write(make([]byte, 2*maxWindow)) })
 		c := mustOpen(t, m)
 		expectHeld := func(unread int, charged int64) {
@@ -120,7 +120,7 @@ func TestEverythingThatEndsAWriteStopsItsBytes(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			accepted := make(chan *Channel)
-			m, _ := muxTo(t, withWindows, func(c *Channel) {
+			m, _ := muxTo(t, MuxOptions{}, func(c *Channel) {
 				accepted <- c
 				<-t.Context().Done()
 			})

@@ -25,7 +25,7 @@ const (
 
 // The frames match the package comment, and a peer of version 5 gets none that it does not know.
 func TestFrameFormat(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, o MuxOptions) {
+	synctest.Test(t, func(t *testing.T) {
 		m := newMux(nil, o)
 		c := mustOpen(t, m)
 		c.tryWrite([]byte("*"))
@@ -59,23 +59,19 @@ func streamOf(input []byte) net.Conn {
 func TestViolationsEndTheStream(t *testing.T) {
 	fullWindow := "0000000000000001 02 010000" + strings.Repeat("00", initialWindow)
 	for name, c := range map[string]struct {
-		o      MuxOptions
 		frames string
 		want   error
 	}{
-		"none":                  {withWindows, fullWindow + goldenCredit + goldenEnd + goldenClose, nil},
-		"none without windows":  {MuxOptions{}, fullWindow + goldenData, nil},
-		"beyond the window":     {withWindows, fullWindow + goldenData, errBeyondWindow},
-		"too much credit":       {withWindows, strings.Repeat(goldenCredit, 4), errLargeCredit},
-		"short credit":          {withWindows, "0000000000000001 04 000001 01", errUnexpectedFrame},
-		"credit in version 5":   {MuxOptions{}, goldenCredit, errUnexpectedFrame},
-		"close in version 5":    {MuxOptions{}, goldenClose, errUnexpectedFrame},
-		"leave from the active": {withWindows, goldenLeave, errUnexpectedFrame},
-		"open from the active":  {withWindows, "0000000000000002 01 000000", errUnexpectedFrame},
-		"unknown channel":       {withWindows, "0000000000000002 03 000000", errUnexpectedFrame},
-		"unknown kind":          {withWindows, "0000000000000001 07 000000", errUnexpectedFrame},
+		"none":                  {fullWindow + goldenCredit + goldenEnd + goldenClose, nil},
+		"beyond the window":     {fullWindow + goldenData, errBeyondWindow},
+		"too much credit":       {strings.Repeat(goldenCredit, 4), errLargeCredit},
+		"short credit":          {"0000000000000001 04 000001 01", errUnexpectedFrame},
+		"leave from the active": {goldenLeave, errUnexpectedFrame},
+		"open from the active":  {"0000000000000002 01 000000", errUnexpectedFrame},
+		"unknown channel":       {"0000000000000002 03 000000", errUnexpectedFrame},
+		"unknown kind":          {"0000000000000001 07 000000", errUnexpectedFrame},
 	} {
-		m := newMux(streamOf(unhex(t, c.frames)), c.o)
+		m := newMux(streamOf(unhex(t, c.frames)), MuxOptions{})
 		mustOpen(t, m)
 		if err := m.readLoop(); !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
@@ -89,22 +85,20 @@ func FuzzMux(f *testing.F) {
 	seed.Add(f, unhex(f, goldenOpen+"0000000000000002 01 000000"+goldenData+goldenEnd+goldenCredit+goldenLeave+goldenClose))
 	answer := make([]byte, 2*initialWindow)
 	f.Fuzz(func(t *testing.T, input []byte) {
-		for _, windows := range []bool{false, true} {
-			synctest.Test(t, func(t *testing.T) {
-				o := MuxOptions{Windows: windows, Memory: membudget.New(membudget.Options{Total: 1 << 30})}
-				var received atomic.Int64
-				_ = ServeMux(streamOf(input), o, func(c *Channel) {
-					go func() { _, _ = c.Write(answer) }()
-					n, _ := io.Copy(io.Discard, c)
-					received.Add(n)
-				})
-				if n := int(received.Load()); n > max(len(input)-2*frameHeader, 0) {
-					t.Errorf("%d bytes of input became %d", len(input), n)
-				}
-				if n := o.Memory.Usage().Used(); n != 0 {
-					t.Errorf("%d bytes stay charged", n)
-				}
+		synctest.Test(t, func(t *testing.T) {
+			o := MuxOptions{Memory: membudget.New(membudget.Options{Total: 1 << 30})}
+			var received atomic.Int64
+			_ = ServeMux(streamOf(input), o, func(c *Channel) {
+				go func() { _, _ = c.Write(answer) }()
+				n, _ := io.Copy(io.Discard, c)
+				received.Add(n)
 			})
-		}
+			if n := int(received.Load()); n > max(len(input)-2*frameHeader, 0) {
+				t.Errorf("%d bytes of input became %d", len(input), n)
+			}
+			if n := o.Memory.Usage().Used(); n != 0 {
+				t.Errorf("%d bytes stay charged", n)
+			}
+		})
 	})
 }

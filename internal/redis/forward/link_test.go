@@ -42,7 +42,7 @@ const (
 	goldenQuery    = "80" + goldenGreeting + "0000000000000005 000000000000000b 00000002 00000003"
 )
 
-// The encoding of VersionOutcomes matches the package comment.
+// The encoding matches the package comment.
 func TestWireFormat(t *testing.T) {
 	same := func(got, want any, err error) {
 		t.Helper()
@@ -51,19 +51,19 @@ func TestWireFormat(t *testing.T) {
 		}
 	}
 	conn := &playbackConn{from: bytes.NewReader(unhex(t, goldenGreeting+goldenProgress+goldenAnswer+goldenAnswer))}
-	l, err := New(t.Context(), conn, VersionOutcomes)
+	l, err := New(t.Context(), conn)
 	same(l.Identity, Identity{LinkID{0xaa}, 7}, err)
 
 	request := Request{Proto: 2, Last: LastWritePos{6, 9}, DB: 4, Commands: 1, Number: 5, Stamp: 8, Rights: "u"}
 	err = l.Send(request, func(b []byte) []byte { return append(b, '*') })
 	same(conn.sent.Bytes(), unhex(t, goldenRequest), err)
-	read, size, err := ReadRequest(&conn.sent, VersionOutcomes)
+	read, size, err := ReadRequest(&conn.sent)
 	same(read, request, err)
 	same(conn.sent.Next(int(size)), []byte("*"), nil)
 
 	answer, err := l.ReceiveHeader(nil)
 	same(answer, AnswerHeader{Last: LastWritePos{7, 13}, Written: 12, Lengths: []uint32{0}}, err)
-	same(answer.Append(encodeProgress(11), VersionOutcomes), unhex(t, goldenProgress+goldenAnswer), nil)
+	same(answer.Append(encodeProgress(11)), unhex(t, goldenProgress+goldenAnswer), nil)
 
 	asked := l.LastRequestQuery(0)
 	same(asked.First, request.Commands, nil)
@@ -75,24 +75,19 @@ func TestWireFormat(t *testing.T) {
 	same(query, asked, err)
 }
 
-func TestOriginIsSentOnlyIfTheActiveCanReadIt(t *testing.T) {
-	encode := func(o MuxOptions, origin Origin) []byte {
-		l := &Link{Version: VersionOutcomes, channel: &Channel{mux: newMux(nil, o)}}
+func TestWireFormatOfOrigin(t *testing.T) {
+	encode := func(origin Origin) []byte {
 		r := Request{Proto: 2, Commands: 1, Origin: origin}
-		return *l.encode(r, func(b []byte) []byte { return append(b, '*') })
+		return *new(Link).encode(r, func(b []byte) []byte { return append(b, '*') })
 	}
-	current := MuxOptions{Origins: true}
 	origin := Origin{Addr: "s:0", HasProcess: true, UID: 1000, PID: 7}
-	if got := encode(current, origin); !bytes.Equal(got, unhex(t, goldenOrigin)) {
+	if got := encode(origin); !bytes.Equal(got, unhex(t, goldenOrigin)) {
 		t.Errorf("got %x, want %s", got, goldenOrigin)
-	}
-	if got := encode(MuxOptions{}, origin); !bytes.Equal(got, encode(current, Origin{})) {
-		t.Errorf("an older active gets %x", got)
 	}
 	long := strings.Repeat("x", 300)
 	for sent, want := range map[Origin]Origin{origin: origin, {Addr: long}: {Addr: long[:255]}} {
-		from := bytes.NewBuffer(encode(current, sent))
-		r, _, err := ReadRequest(from, VersionOutcomes)
+		from := bytes.NewBuffer(encode(sent))
+		r, _, err := ReadRequest(from)
 		if err != nil || r.Proto != 2 || r.Origin != want || from.String() != "*" {
 			t.Errorf("got %+v, %v and then %q; want %+v", r, err, from, want)
 		}
@@ -105,7 +100,7 @@ func FuzzDecode(f *testing.F) {
 		seed.Add(f, unhex(f, example))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r, _, err := ReadRequest(bytes.NewReader(b), VersionOutcomes)
+		r, _, err := ReadRequest(bytes.NewReader(b))
 		if err == nil && (r.Commands > MaxForwarded || len(r.Origin.Addr) > 255) {
 			t.Errorf("request of %d commands from %q", r.Commands, r.Origin.Addr)
 		}
@@ -113,7 +108,7 @@ func FuzzDecode(f *testing.F) {
 			t.Errorf("query %+v", q)
 		}
 		conn := &playbackConn{from: bytes.NewReader(append(unhex(t, goldenGreeting), b...))}
-		l, err := New(t.Context(), conn, VersionOutcomes)
+		l, err := New(t.Context(), conn)
 		if err != nil {
 			t.Fatal(err)
 		}

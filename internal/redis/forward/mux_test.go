@@ -25,15 +25,6 @@ func (s *countedStream) Write(b []byte) (int, error) {
 	return s.Conn.Write(b)
 }
 
-var withWindows = MuxOptions{Windows: true}
-
-// inBothVersions runs test in a bubble, with the frames of peer protocols 5 and 6.
-func inBothVersions(t *testing.T, test func(*testing.T, MuxOptions)) {
-	for name, o := range map[string]MuxOptions{"5": {}, "6": withWindows} {
-		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, o) }) })
-	}
-}
-
 // muxTo returns a Mux whose channels are served by serve, and the stream below it.
 func muxTo(t *testing.T, o MuxOptions, serve func(*Channel)) (*Mux, *countedStream) {
 	near, far := net.Pipe()
@@ -63,8 +54,8 @@ func echoAll(c *Channel) {
 }
 
 func TestChannelsKeepTheirBytes(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, o MuxOptions) {
-		m, _ := muxTo(t, o, echoAll)
+	synctest.Test(t, func(t *testing.T) {
+		m, _ := muxTo(t, MuxOptions{}, echoAll)
 		var all sync.WaitGroup
 		for i, size := range []int{0, 1, maxFrame - 1, maxFrame, maxFrame + 1, 2 * maxWindow} {
 			c, sent := mustOpen(t, m), make([]byte, size)
@@ -85,7 +76,7 @@ func TestChannelsKeepTheirBytes(t *testing.T) {
 }
 
 func TestChannelsShareAWrite(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, o MuxOptions) {
+	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer near.Close()
 		stream := &countedStream{Conn: near}
@@ -106,8 +97,8 @@ func TestChannelsShareAWrite(t *testing.T) {
 }
 
 func TestClosedChannelDelaysNoOther(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, o MuxOptions) {
-		m, _ := muxTo(t, o, func(c *Channel) { _, _ = c.Write(make([]byte, 3*maxWindow)) })
+	synctest.Test(t, func(t *testing.T) {
+		m, _ := muxTo(t, MuxOptions{}, func(c *Channel) { _, _ = c.Write(make([]byte, 3*maxWindow)) })
 		unread := mustOpen(t, m)
 		synctest.Wait()
 		if n := unread.unreadBytes(); n > maxWindow {
@@ -122,8 +113,8 @@ func TestClosedChannelDelaysNoOther(t *testing.T) {
 
 // R21: a request is known not to be sent only if its last byte was never queued.
 func TestEndOfStream(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, o MuxOptions) {
-		m, stream := muxTo(t, o, func(c *Channel) {
+	synctest.Test(t, func(t *testing.T) {
+		m, stream := muxTo(t, MuxOptions{}, func(c *Channel) {
 			_, _ = c.Write([]byte("answer"))
 			_, _ = io.ReadAll(c)
 		})
@@ -151,8 +142,8 @@ func TestEverythingThatEndsAReadNotifies(t *testing.T) {
 		"stream":   func(c *Channel) { _ = c.Stream().Close() },
 		"deadline": func(c *Channel) { _ = c.SetReadDeadline(time.Now().Add(time.Second)); <-time.After(time.Second) },
 	} {
-		inBothVersions(t, func(t *testing.T, o MuxOptions) {
-			m, _ := muxTo(t, o, echoAll)
+		synctest.Test(t, func(t *testing.T) {
+			m, _ := muxTo(t, MuxOptions{}, echoAll)
 			var calls atomic.Int64
 			c := mustOpen(t, m)
 			c.notifyWhenReadable(func() { calls.Add(1) })
@@ -167,7 +158,7 @@ func TestEverythingThatEndsAReadNotifies(t *testing.T) {
 }
 
 func TestChannelDeadlines(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, o MuxOptions) {
+	synctest.Test(t, func(t *testing.T) {
 		near, _ := net.Pipe() // nothing is read or written
 		defer near.Close()
 		c, began := mustOpen(t, NewMux(near, o)), time.Now()

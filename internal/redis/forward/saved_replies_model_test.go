@@ -232,7 +232,7 @@ func (m *replyModel) expire(now time.Time) {
 func (m *replyModel) advance(client int) {
 	switch r := m.open[client]; {
 	case r == nil:
-		l := NewServedLink(nil, nil, VersionOutcomes, m.epoch)
+		l := NewServedLink(nil, nil, m.epoch)
 		copy(l.Identity.ID[:], fmt.Sprintf("%016x", m.Uint64())) // so that a seed replays
 		m.open[client] = m.send(l, 1)
 	case len(r.replies) < r.query.Count:

@@ -36,7 +36,7 @@ func TestMessagesFollowConfirmations(t *testing.T) {
 	first, _ := h.LastChange()
 	r.queue(&h, "+", "new")
 	h.AfterChanges(&r, func() { r.heard = append(r.heard, "pong") })
-	if counts := h.LocalCounts(); len(counts) != 2 || h.CountSubscribers(ThisNode, Channel, "new") != 1 {
+	if counts := h.WatchChanges().Take(); len(counts) != 2 || h.CountSubscribers(ThisNode, Channel, "new") != 1 {
 		t.Errorf("counts before any confirmation: %v", counts)
 	}
 	h.Deliver(on("old", "1"))

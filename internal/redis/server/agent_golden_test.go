@@ -201,7 +201,7 @@ func TestAgentProtocolVersion1(t *testing.T) {
 func playToAgent(t *testing.T, transcript string) {
 	near, far := simulatedPipe(0)
 	t.Cleanup(near.Break)
-	s := &testStream{mux: forward.NewMux(near, forward.MuxOptions{Windows: true})}
+	s := &testStream{mux: forward.NewMux(near, forward.MuxOptions{})}
 	p := newTranscriptPlayer(t, far)
 	reports, _ := s.mux.Open() // a new Mux is open
 	p.sendFrame(1, 2, append(binary.BigEndian.AppendUint32(nil, uint32(len(goldenReport))), goldenReport...))

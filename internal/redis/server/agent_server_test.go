@@ -94,9 +94,9 @@ type interceptedStream struct {
 	intercept func(net.Conn) net.Conn
 }
 
-func (s interceptedStream) Open(ctx context.Context) (net.Conn, forward.Version, error) {
-	c, v, err := s.testStream.Open(ctx)
-	return s.intercept(c), v, err
+func (s interceptedStream) Open(ctx context.Context) (net.Conn, error) {
+	c, err := s.testStream.Open(ctx)
+	return s.intercept(c), err
 }
 
 // hookedLink calls beforeWrite with each message, and drops the answer if that returns true.

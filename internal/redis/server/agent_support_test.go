@@ -71,7 +71,7 @@ func streamOf(t *testing.T, p *peer) *testStream {
 	expect(t, p.pipeline("REPLD.LINKS 1 test"), ":1")
 	_ = p.conn.SetDeadline(time.Time{})
 	s := &testStream{t: t, conn: p.conn, ended: make(chan struct{})}
-	s.mux = forward.NewMux(p.conn, forward.MuxOptions{Windows: true, Origins: true})
+	s.mux = forward.NewMux(p.conn, forward.MuxOptions{})
 	reports, err := s.mux.Open()
 	if err == nil {
 		s.report, err = forward.AskReport(reports, 0)
@@ -96,9 +96,9 @@ func (s *testStream) Changed() <-chan struct{}  { return nil }
 func (s *testStream) Report() *forward.Report   { return &s.report }
 func (s *testStream) Obstacle() error           { return nil }
 
-func (s *testStream) Open(context.Context) (net.Conn, forward.Version, error) {
+func (s *testStream) Open(context.Context) (net.Conn, error) {
 	c, err := s.mux.Open()
-	return c, forward.VersionOutcomes, err
+	return c, err
 }
 
 // testLink sends whatever a test wants.

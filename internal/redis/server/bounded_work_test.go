@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/redis/forward"
 	"repld/wal"
 )
 
@@ -29,7 +28,7 @@ func newPopulatedServer(t *testing.T, n int, throughStandby bool) *populatedServ
 	active, path := startServer(t, Options{Backend: s.state})
 	s.state.onApplied(active.Applied)
 	if s.path = path; throughStandby {
-		own, link := newFake(t), &fakeForwarder{changed: make(chan struct{}), open: linksTo(t, active, forward.VersionOutcomes)}
+		own, link := newFake(t), &fakeForwarder{changed: make(chan struct{}), open: linksTo(t, active)}
 		makeStandby(own)
 		var standby *Server
 		standby, s.path = startServer(t, Options{Backend: own, Forward: link, Messages: link, ForwardWait: time.Minute})

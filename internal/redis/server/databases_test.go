@@ -7,9 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/kv/layout"
-	"repld/internal/redis/forward"
-
 	"repld/internal/redis/resp"
 )
 
@@ -57,16 +54,6 @@ func TestDatabasesAreReported(t *testing.T) {
 		t.Error(got)
 	}
 	expect(t, p.pipeline("CONFIG GET databases", "RESET", "GET k"), `["databases" "16"]`, "+RESET", `"0"`)
-}
-
-// An active that supports only database 0 gets no commands for other databases.
-func TestOldActiveKnowsOneDatabase(t *testing.T) {
-	f, _, path := standbyOfVersion(t, 30*time.Second, layout.PositionVersion)
-	f.set(false, activeOfVersion(t, newFake(t), forward.VersionPlain))
-	const no = "-" + errOldActive
-	p := dial(t, path)
-	expect(t, p.pipeline("SET k 0", "SELECT 1", "GET k", "FLUSHDB", "SELECT 0", "GET k"), "+OK", "+OK", no, no, "+OK", `"0"`)
-	expect(t, p.pipeline("MULTI", "SELECT 1", "DEL k", "EXEC", "GET k"), "+OK", "+QUEUED", "+QUEUED", no, `"0"`)
 }
 
 // The reads of a refused batch are repeated in their original databases.

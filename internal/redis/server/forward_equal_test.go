@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/redis/forward"
 	"repld/wal"
 )
 
@@ -44,7 +43,7 @@ func TestForwardedXReadKeepsItsPosition(t *testing.T) {
 	f, _, path := standby(t, time.Minute)
 	first := newFake(t)
 	old, oldPath := startServer(t, Options{Backend: first})
-	f.set(false, linksTo(t, old, forward.VersionOutcomes))
+	f.set(false, linksTo(t, old))
 	dial(t, oldPath).pipeline("SELECT 2", "XADD s 1-0 n old")
 	reader := dial(t, path)
 	reader.do("SELECT 2")
@@ -53,25 +52,9 @@ func TestForwardedXReadKeepsItsPosition(t *testing.T) {
 
 	next, nextPath := startServer(t, Options{Backend: newFake(t)})
 	dial(t, nextPath).pipeline("SELECT 2", "XADD s 1-0 n old", "XADD s 2-0 n new")
-	f.set(false, linksTo(t, next, forward.VersionOutcomes))
+	f.set(false, linksTo(t, next))
 	_ = old.Close()
 	expect(t, []string{reader.reply()}, `[["s" [["2-0" ["n" "new"]]]]]`)
-}
-
-// An active of release 0.3.0 does not tell what "$" stands for, so the reader must reconnect.
-func TestForwardedXReadAtAnOldActive(t *testing.T) {
-	f, _, path := standby(t, time.Minute)
-	first := newFake(t)
-	old, _ := startServer(t, Options{Backend: first})
-	old.mu.Lock() // sessions are registered under this lock
-	old.shared.Table.ByName["repld.lastids"].Arity = 100
-	old.mu.Unlock()
-	f.set(false, linksTo(t, old, forward.VersionOutcomes))
-	reader := dial(t, path)
-	reader.send("XREAD BLOCK 0 STREAMS s $\r\n")
-	first.awaitBlocked(1)
-	_ = old.Close()
-	reader.expectClosed()
 }
 
 func TestUnblockForwardedCommand(t *testing.T) {
@@ -157,31 +140,13 @@ func TestServeAsActive(t *testing.T) {
 	}
 }
 
-// halfClosingLink is a link whose Close ends only its sending side, as that of a yamux stream does.
-type halfClosingLink struct{ *net.UnixConn }
-
-func (l halfClosingLink) Close() error { return l.CloseWrite() }
-
 // pairOverSockets returns a standby and its active, with their sockets.
 func pairOverSockets(t *testing.T) (standby, active *Server, standbyPath, activePath string) {
 	t.Helper()
 	active, activePath = startServer(t, Options{Backend: newFake(t)})
-	l, err := net.Listen("unix", activePath+"-links")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
-	go func() {
-		for far, err := l.Accept(); err == nil; far, err = l.Accept() {
-			go func() { _, _ = active.ServeForwarded(far, "b", forward.VersionOutcomes), far.Close() }()
-		}
-	}()
 	b := newFake(t)
 	makeStandby(b)
-	f := &fakeForwarder{changed: make(chan struct{}), open: func() (net.Conn, error) {
-		near, err := net.DialUnix("unix", nil, l.Addr().(*net.UnixAddr))
-		return halfClosingLink{near}, err
-	}}
+	f := &fakeForwarder{changed: make(chan struct{}), open: linksTo(t, active)}
 	standby, standbyPath = startServer(t, Options{Backend: b, Forward: f})
 	return standby, active, standbyPath, activePath
 }

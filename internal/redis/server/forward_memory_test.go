@@ -123,24 +123,22 @@ func TestForwardedMessageWaitsForMemory(t *testing.T) {
 
 // R29: of a pipeline, only the command that a node cannot hold is refused, and it works in parts.
 func TestOversizedForwardedMessageGetsOOM(t *testing.T) {
-	for _, noWindows := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			p := newSimulatedPairWith(t, pairOptions{noWindows: noWindows, active: smallBudget()})
-			c := p.connect(p.standby)
-			c.send("INCR n\r\n" + encode("RPUSH", "k", strings.Repeat("x", 2*mib)) + encode("RPUSH", "k", value100k))
-			c.expectPrefixes(":1", "-"+forward.NoMemory, ":1")
-			if n := p.active.opts.Memory.Usage().Refusals; n != 1 {
-				t.Errorf("the request was refused %d times", n)
-			}
-		})
-		bubble.Test(t, func(t *testing.T) {
-			p := newSimulatedPairWith(t, pairOptions{noWindows: noWindows, standby: smallBudget()})
-			p.storeLargeValue()
-			c := p.connect(p.standby)
-			c.send("EXISTS large\r\nMGET" + strings.Repeat(" large", 16) + "\r\nMGET large\r\n")
-			c.expectPrefixes(":1", "-OOM", `["xxx`)
-		})
-	}
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPairWith(t, pairOptions{active: smallBudget()})
+		c := p.connect(p.standby)
+		c.send("INCR n\r\n" + encode("RPUSH", "k", strings.Repeat("x", 2*mib)) + encode("RPUSH", "k", value100k))
+		c.expectPrefixes(":1", "-"+forward.NoMemory, ":1")
+		if n := p.active.opts.Memory.Usage().Refusals; n != 1 {
+			t.Errorf("the request was refused %d times", n)
+		}
+	})
+	bubble.Test(t, func(t *testing.T) {
+		p := newSimulatedPairWith(t, pairOptions{standby: smallBudget()})
+		p.storeLargeValue()
+		c := p.connect(p.standby)
+		c.send("EXISTS large\r\nMGET" + strings.Repeat(" large", 16) + "\r\nMGET large\r\n")
+		c.expectPrefixes(":1", "-OOM", `["xxx`)
+	})
 }
 
 // R29: pipelines whose answers together exceed the memory of both nodes are all served.

@@ -9,10 +9,10 @@ import (
 	"repld/test/support/bubble"
 )
 
-// R25: a half-close behind a transaction does not abort it, even if the active is of 0.4.0.
+// R25: a half-close behind a transaction does not abort it.
 func TestHalfCloseKeepsForwardedWatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		p := newSimulatedPairWith(t, pairOptions{noWindows: true})
+		p := newSimulatedPairWith(t, pairOptions{no})
 		c := p.connect(p.standby)
 		c.send("WATCH k\r\nPING\r\nGET k\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
 		p.standby.sessions()[0].end.Record(ending.InputClosed)
@@ -23,7 +23,7 @@ func TestHalfCloseKeepsForwardedWatch(t *testing.T) {
 // R12: the link that stays open for it does not keep the session of a client that is gone.
 func TestUnansweredWatchEndsAfterItsClient(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		p := newSimulatedPairWith(t, pairOptions{noWindows: true})
+		p := newSimulatedPairWith(t, pairOptions{no})
 		p.connect(p.active).do("CLIENT PAUSE 600000 ALL")
 		c := p.connect(p.standby)
 		c.send("WATCH k\r\n")
@@ -66,22 +66,20 @@ func TestHalfCloseKeepsWatchAcrossAnyCommand(t *testing.T) {
 
 // R25: the active learns of a close also if keys are watched on the link.
 func TestNothingIsTakenForWatcherThatLeft(t *testing.T) {
-	for _, windows := range []bool{false, true} {
-		for line, before := range map[string]string{"BLPOP jobs 0": "PING", "RPUSH jobs b": "CLIENT PAUSE 1000 WRITE"} {
-			bubble.Test(t, func(t *testing.T) {
-				p := newSimulatedPairWith(t, pairOptions{noWindows: !windows})
-				c, direct := p.connect(p.standby), p.connect(p.active)
-				c.do("WATCH k")
-				direct.do(before)
-				c.send(line + "\r\n")
-				passTime(10 * simulatedLatency)
-				_ = c.conn.Close()
-				passTime(10 * simulatedLatency)
-				direct.do("RPUSH jobs a")
-				bubble.Settle()
-				expect(t, direct.pipeline("LLEN jobs"), ":1")
-			})
-		}
+	for line, before := range map[string]string{"BLPOP jobs 0": "PING", "RPUSH jobs b": "CLIENT PAUSE 1000 WRITE"} {
+		bubble.Test(t, func(t *testing.T) {
+			p := newSimulatedPair(t)
+			c, direct := p.connect(p.standby), p.connect(p.active)
+			c.do("WATCH k")
+			direct.do(before)
+			c.send(line + "\r\n")
+			passTime(10 * simulatedLatency)
+			_ = c.conn.Close()
+			passTime(10 * simulatedLatency)
+			direct.do("RPUSH jobs a")
+			bubble.Settle()
+			expect(t, direct.pipeline("LLEN jobs"), ":1")
+		})
 	}
 }
 

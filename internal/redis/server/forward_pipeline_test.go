@@ -228,7 +228,7 @@ func TestUnconfirmedPipeline(t *testing.T) {
 func TestLostAnswerToReceipt(t *testing.T) {
 	p := newForwardingPair(t, Options{})
 	active, _ := startServer(t, Options{Backend: receiptBackend{fakeBackend: p.state}})
-	p.open = linksTo(t, active, forward.VersionOutcomes)
+	p.open = linksTo(t, active)
 	p.failFirstRequest(deliver)
 	expect(t, p.client.pipeline("REPLD.RECEIPT DEL k", "INCR n"), "-"+unknownWrite, ":1")
 }

@@ -4,7 +4,6 @@ package server
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -37,21 +36,11 @@ func (f *fakeForwarder) Active() bool {
 	return f.active
 }
 
-func (f *fakeForwarder) Open(context.Context) (net.Conn, forward.Version, error) {
+func (f *fakeForwarder) Open(context.Context) (net.Conn, error) {
 	f.mu.Lock()
 	open := f.open
 	f.mu.Unlock()
-	conn, err := open()
-	if old, ok := conn.(oldLink); ok {
-		return conn, old.version, err
-	}
-	return conn, forward.VersionOutcomes, err
-}
-
-// oldLink leads to an active of an earlier release.
-type oldLink struct {
-	net.Conn
-	version forward.Version
+	return open()
 }
 
 func (f *fakeForwarder) IsStaleLink(net.Conn) bool { return f.Active() }
@@ -117,25 +106,45 @@ func activeNodeOf(t *testing.T, o Options) (open func() (net.Conn, error)) {
 	return open
 }
 
-// activeOfVersion starts an active that speaks the given link version.
-func activeOfVersion(t *testing.T, b *fakeBackend, v forward.Version) (open func() (net.Conn, error)) {
-	t.Helper()
-	s, _ := startServer(t, Options{Backend: b})
-	return linksTo(t, s, v)
-}
-
-// linksTo returns a function that opens links of version v to s, each on a stream of its own.
-func linksTo(t *testing.T, s *Server, v forward.Version) (open func() (net.Conn, error)) {
+// linksTo returns a function that opens links to s, each on a stream of its own.
+func linksTo(t *testing.T, s *Server) (open func() (net.Conn, error)) {
 	var all sync.WaitGroup
 	t.Cleanup(func() { _ = s.Close(); all.Wait() })
 	return func() (net.Conn, error) {
 		near, far := net.Pipe()
-		all.Go(func() { serveLink(t, s, far, v) })
-		if v < forward.VersionOutcomes {
-			return oldLink{near, v}, nil
-		}
-		return near, nil
+		return linkOver(near, far, &all, func(c *forward.Channel) { serveLink(t, s, c) })
 	}
+}
+
+// linkOver opens the only link of a stream, which ends when the link has been served.
+func linkOver(near, far net.Conn, running *sync.WaitGroup, serve func(*forward.Channel)) (net.Conn, error) {
+	running.Go(func() {
+		_ = forward.ServeMux(far, forward.MuxOptions{}, func(c *forward.Channel) { // the client notices
+			serve(c)
+			c.Flush()
+			_ = far.Close()
+		})
+	})
+	return forward.NewMux(near, forward.MuxOptions{}).Open()
+}
+
+// rawLink opens a link to s and reads the greeting. ended gets the result of ServeForwarded.
+func rawLink(t *testing.T, s *Server) (l *forward.Link, ended <-chan error) {
+	t.Helper()
+	near, far := net.Pipe()
+	t.Cleanup(func() { _ = near.Close() })
+	done := make(chan error, 1)
+	conn, err := linkOver(near, far, new(sync.WaitGroup), func(c *forward.Channel) {
+		done <- s.ServeForwarded(c, "a")
+		_ = c.Close()
+	})
+	if err == nil {
+		l, err = forward.New(t.Context(), conn)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l, done
 }
 
 // channelsTo returns a function that opens links to s on one stream, and that stream.
@@ -144,15 +153,15 @@ func channelsTo(t *testing.T, s *Server) (open func() (net.Conn, error), stream 
 	near, far := net.Pipe()
 	t.Cleanup(func() { _, _ = s.Close(), near.Close(); served.Wait() })
 	served.Go(func() {
-		_ = forward.ServeMux(far, forward.MuxOptions{Windows: true}, func(c *forward.Channel) { serveLink(t, s, c, forward.VersionOutcomes) })
+		_ = forward.ServeMux(far, forward.MuxOptions{}, func(c *forward.Channel) { serveLink(t, s, c) })
 	})
-	mux := forward.NewMux(near, forward.MuxOptions{Windows: true, Origins: true})
+	mux := forward.NewMux(near, forward.MuxOptions{})
 	return func() (net.Conn, error) { return mux.Open() }, near
 }
 
-func serveLink(t *testing.T, s *Server, c net.Conn, v forward.Version) {
+func serveLink(t *testing.T, s *Server, c *forward.Channel) {
 	defer c.Close()
-	err, expected := s.ServeForwarded(c, "a", v), []error{nil, io.ErrClosedPipe, net.ErrClosed, forward.ErrNotSent, backend.ErrClosed}
+	err, expected := s.ServeForwarded(c, "a"), []error{nil, io.ErrClosedPipe, net.ErrClosed, forward.ErrNotSent, backend.ErrClosed}
 	if !slices.ContainsFunc(expected, func(target error) bool { return errors.Is(err, target) }) {
 		t.Errorf("link ended: %v", err)
 	}
@@ -344,20 +353,17 @@ func TestForwardedRequestLimits(t *testing.T) {
 	s, _ := startServer(t, Options{Backend: newFake(t)})
 	for name, head := range map[string][]byte{
 		"version":  append([]byte{9, 2}, make([]byte, forward.RequestHead-2)...),
-		"protocol": append([]byte{1, 7}, make([]byte, forward.RequestHead-2)...),
-		"none":     append([]byte{1, 2}, make([]byte, forward.RequestHead-2)...),
-		"many":     {1, 2, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255, 255, 255, 0, 0, 0, 0, 0, 0, 0, 1},
+		"protocol": append([]byte{3, 7}, make([]byte, forward.RequestHead-2)...),
+		"none":     append([]byte{3, 2}, make([]byte, forward.RequestHead-2)...),
+		"many":     {3, 2, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255, 255, 255, 0, 0, 0, 0, 0, 0, 0, 1},
 	} {
-		near, far := net.Pipe()
-		done := make(chan error, 1)
-		go func() { done <- s.ServeForwarded(far, "a", forward.VersionPlain) }()
-		if _, err := near.Write(head); err != nil {
+		l, done := rawLink(t, s)
+		if _, err := l.Conn.Write(head); err != nil {
 			t.Fatal(err)
 		}
 		if err := <-done; err == nil {
 			t.Errorf("%s: accepted", name)
 		}
-		_, _ = near.Close(), far.Close()
 	}
 }
 
@@ -368,82 +374,34 @@ func TestNoFinalRefusalAfterExecution(t *testing.T) {
 		f := newFake(t)
 		s, _ := startServer(t, Options{Backend: f})
 		f.onApplied(func([]*wal.Frame) { s.sessions()[0].end.Record(reason) })
-		near, far := net.Pipe()
-		done := make(chan error, 1)
-		go func() { done <- s.ServeForwarded(far, "a", forward.VersionPlain); _ = far.Close() }()
+		l, done := rawLink(t, s)
 		body := encode("SET", "k", strings.Repeat("x", 128<<10)) + encode("GET", "k")
-		// count, one too many, and size: 4 and 8 bytes.
-		head := binary.BigEndian.AppendUint64(append([]byte{1, 2}, make([]byte, 8)...), 3<<32|uint64(len(body)>>32))
-		head = binary.BigEndian.AppendUint32(head, uint32(len(body)))
-		if _, err := io.WriteString(near, string(head)+body); err != nil {
+		oneTooMany := forward.Request{Proto: 2, Commands: 3}
+		if err := l.Send(oneTooMany, func(b []byte) []byte { return append(b, body...) }); err != nil {
 			t.Fatal(err)
 		}
-		said, err := io.ReadAll(near)
+		said, err := io.ReadAll(l.Conn)
 		findsWrongCount := reason == ending.InputClosed
 		if ended := <-done; err != nil || len(said) > 0 || (ended != nil) != findsWrongCount {
 			t.Fatalf("%v: said %q, %v; ended with %v", reason, said, err, ended)
 		}
-		_ = near.Close()
 	}
 }
 
 // If a link ends before its first request, or reaches a closed server, the standby gets a
 // well-formed refusal that says that nothing was executed.
 func TestFinalRefusalBeforeAnyRequest(t *testing.T) {
-	for _, version := range []forward.Version{forward.VersionPlain, forward.VersionEpochs, forward.VersionOutcomes} {
-		s, _ := startServer(t, Options{Backend: newFake(t)})
-		open := func() *forward.Link {
-			near, far := net.Pipe()
-			t.Cleanup(func() { _ = near.Close() })
-			go func() {
-				defer far.Close()
-				_ = s.ServeForwarded(far, "a", version) // only what the standby reads matters
-			}()
-			l, err := forward.New(t.Context(), near, version)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return l
-		}
-		refused := func(when string, l *forward.Link) {
-			if head, err := l.ReceiveHeader(nil); err != nil || len(head.Lengths) > 0 || !strings.HasPrefix(head.Refusal, "READONLY") {
-				t.Errorf("%s, version %d: %+v, %v", when, version, head, err)
-			}
-		}
-		idle := open()
-		eventually(t, "a link to end", func() bool { return s.DisconnectClients("test") == 1 })
-		refused("before a request", idle)
-		_ = s.Close()
-		refused("at a closed server", open())
-	}
-}
-
-// An active of the previous release gets requests without epochs, and WAIT works with the
-// information that remains.
-func TestForwardToAnOldActive(t *testing.T) {
-	for _, version := range []forward.Version{forward.VersionPlain, forward.VersionEpochs, forward.VersionOutcomes} {
-		f, _, path := standbyOfVersion(t, 30*time.Second, layout.PositionVersion)
-		b := newFake(t)
-		open := activeOfVersion(t, b, version)
-		waited := make(chan wal.LSN, 3)
-		b.set(func(b *fakeBackend) {
-			b.knobs.acked = func(_ context.Context, lsn wal.LSN, _ int) int { waited <- lsn; return 1 }
-		})
-		links := make(chan net.Conn, 8)
-		f.set(false, func() (net.Conn, error) {
-			conn, err := open()
-			links <- conn
-			return conn, err
-		})
-		p := dial(t, path)
-		expect(t, p.pipeline("SET k 1", "WAIT 1 10"), "+OK", ":1")
-		_ = (<-links).Close()
-		if got := p.do("SET k 2"); got != "-"+unknownWrite {
-			t.Fatal(got)
-		}
-		expect(t, []string{p.do("WAIT 1 10"), p.do("SET k 3"), p.do("WAIT 1 10")}, ":0", "+OK", ":1")
-		if first, second := <-waited, <-waited; first != 1 || second != 2 {
-			t.Errorf("waited for %d and %d", first, second)
+	s, _ := startServer(t, Options{Backend: newFake(t)})
+	refused := func(when string, l *forward.Link) {
+		head, err := l.ReceiveHeader(nil)
+		if err != nil || len(head.Lengths) > 0 || !strings.HasPrefix(head.Refusal, "READONLY") {
+			t.Errorf("%s: %+v, %v", when, head, err)
 		}
 	}
+	idle, _ := rawLink(t, s)
+	eventually(t, "a link to end", func() bool { return s.DisconnectClients("test") == 1 })
+	refused("before a request", idle)
+	_ = s.Close()
+	late, _ := rawLink(t, s)
+	refused("at a closed server", late)
 }

@@ -65,12 +65,12 @@ type standbyProcess struct {
 	start int64
 }
 
-func (m standbyProcess) Open(context.Context) (net.Conn, forward.Version, error) {
+func (m standbyProcess) Open(context.Context) (net.Conn, error) {
 	if m.unreachable.Load() || m.start != m.starts.Load() {
-		return nil, 0, net.ErrClosed
+		return nil, net.ErrClosed
 	}
 	c, err := m.stream.Load().Open()
-	return c, forward.VersionOutcomes, err
+	return c, err
 }
 
 func (m *killModel) startStandby() {
@@ -86,10 +86,10 @@ func (m *killModel) reconnect() {
 	m.t.Cleanup(func() { _, _ = left.Close(), right.Close() })
 	go func() { _, _ = io.Copy(left, right) }()
 	go func() { _, _ = io.Copy(right, left) }()
-	o := forward.MuxOptions{Windows: true}
+	o := forward.MuxOptions{}
 	go func() { // the clients notice any error
 		_ = forward.ServeMux(far, o, func(c *forward.Channel) {
-			_ = m.active.ServeForwarded(c, "b", forward.VersionOutcomes)
+			_ = m.active.ServeForwarded(c, "b")
 		})
 	}()
 	m.stream.Store(forward.NewMux(near, o))

@@ -7,9 +7,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"repld/internal/kv/layout"
-	"repld/internal/redis/forward"
 )
 
 // loseFirstAnswer returns a dialer whose first link breaks some time after its first answer
@@ -56,13 +53,4 @@ func TestLostAnswerIsNoRefusal(t *testing.T) {
 			t.Errorf("this node is the active: %t; got %s", here, got)
 		}
 	}
-}
-
-// R13: a transaction that may have been executed is not sent again to an active of the previous
-// release, which has no ID for it.
-func TestLostAnswerAndAnOldActive(t *testing.T) {
-	f, _, path := standbyOfVersion(t, 30*time.Second, layout.PositionVersion)
-	b, open := activeNode(t)
-	f.set(false, loseFirstAnswer(open, activeOfVersion(t, b, forward.VersionEpochs), 0))
-	expect(t, dial(t, path).pipeline("MULTI", "INCR n", "EXEC", "GET n"), "+OK", "+QUEUED", "-"+unknownWrite, `"1"`)
 }

@@ -58,7 +58,7 @@ func newForwardingPairOf(t *testing.T, active, o Options) *forwardingPair {
 	active.Backend = p.state
 	var path string
 	p.active, path = startServer(t, active)
-	p.direct, p.open = dial(t, path), linksTo(t, p.active, forward.VersionOutcomes)
+	p.direct, p.open = dial(t, path), linksTo(t, p.active)
 	p.forwarder = &fakeForwarder{changed: make(chan struct{}), open: p.open}
 	own := newFake(t)
 	makeStandby(own)

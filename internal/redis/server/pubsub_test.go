@@ -179,13 +179,10 @@ func TestPublishedOnce(t *testing.T) {
 	active, activePath := startServer(t, Options{Backend: newFake(t)})
 	defer active.Close() // its links are open
 	var lose atomic.Bool
+	open := linksTo(t, active)
 	f.set(false, func() (net.Conn, error) {
-		near, far := net.Pipe()
-		go func() {
-			defer far.Close()
-			_ = active.ServeForwarded(far, "a", forward.VersionOutcomes)
-		}()
-		return answerLosingLink{near, &lose}, nil
+		link, err := open()
+		return answerLosingLink{link, &lose}, err
 	})
 	listener, writer := dial(t, activePath), dial(t, path)
 	listener.do("SUBSCRIBE c")
@@ -241,11 +238,9 @@ func (p *relayPair) connect() {
 		}
 		near, far := net.Pipe()
 		links = append(links, far)
-		go func() {
-			defer far.Close()
-			_ = p.active.ServeForwarded(far, "a", forward.VersionOutcomes)
-		}()
-		return near, nil
+		return linkOver(near, far, new(sync.WaitGroup), func(c *forward.Channel) {
+			_ = p.active.ServeForwarded(c, "a")
+		})
 	})
 }
 
@@ -259,16 +254,16 @@ func TestClientLimitsDoNotStopTheRelay(t *testing.T) {
 	}
 }
 
-// An active of release 0.8.0 refuses a poll that asks for the cursor's LSN.
-func TestRelayFollowsAnOlderActive(t *testing.T) {
+// R25: a standby that cannot work with the active's release keeps no subscriber.
+func TestSubscriberBesideOtherReleaseIsDisconnected(t *testing.T) {
 	p := startRelayPair(t)
-	p.active.mu.Lock() // sessions are registered under this lock
-	p.active.shared.Table.ByName["repld.messages"].Arity = 3
-	p.active.mu.Unlock()
-	listener, writer := dial(t, p.standbyPath), dial(t, p.activePath)
-	writer.do("PUBLISH c earlier")
-	listener.do("SUBSCRIBE c")
-	expect(t, []string{writer.do("PUBLISH c x"), listener.reply()}, ":1", `["message" "c" "x"]`)
+	p.forwarder.set(false, func() (net.Conn, error) { return nil, forward.ErrOtherRelease })
+	listener := dial(t, p.standbyPath)
+	listener.send(encode("SUBSCRIBE", "c"))
+	_ = listener.conn.SetReadDeadline(time.Now().Add(time.Minute))
+	if _, err := io.ReadAll(listener.conn); err != nil {
+		t.Errorf("the connection has not ended: %v", err)
+	}
 }
 
 // On a standby, every reply keeps its place among the confirmations that wait for the active.

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"repld/internal/redis/acl"
-	"repld/internal/redis/forward"
 )
 
 const shopAndRoot = "user shop on >s ~cart:* %W~inbox &orders +@all -flushall\n" +
@@ -30,18 +29,6 @@ func TestForwardedScriptObeysACL(t *testing.T) {
 	// The next user of the link has its own rights.
 	expect(t, p.client.pipeline(viaScript("INCR cart:1"), "AUTH root r", viaScript("GET salary")),
 		":1", "+OK", `"9000"`)
-}
-
-// R21: a restricted user's scripts are not forwarded to an active that cannot check them.
-func TestRestrictedScriptAndOldActive(t *testing.T) {
-	p := newForwardingPair(t, Options{ACL: readACL(t, shopAndRoot), StateVersion: beforeReplySlots.StateVersion})
-	p.forwarder.set(false, linksTo(t, p.active, forward.VersionEpochs))
-	script, refused := viaScript("INCR cart:1"), "-"+errUncheckedScript
-	expect(t, p.client.pipeline("AUTH shop s", "INCR cart:1", script, "INCR cart:1"),
-		"+OK", ":1", refused, ":2")
-	expect(t, p.client.pipeline("MULTI", script, "EXEC", "REPLD.RECEIPT REPLD.ONCE id 1000 "+script),
-		"+OK", "+QUEUED", refused, refused)
-	expect(t, p.client.pipeline("AUTH root r", script), "+OK", ":3")
 }
 
 func TestRightsHaveNoPassword(t *testing.T) {

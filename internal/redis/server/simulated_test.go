@@ -40,7 +40,6 @@ func newSimulatedPair(t *testing.T) *simulatedPair {
 }
 
 type pairOptions struct {
-	noWindows       bool // as in peer protocol 5
 	active, standby *membudget.Budget
 }
 
@@ -49,12 +48,12 @@ func newSimulatedPairWith(t *testing.T, o pairOptions) *simulatedPair {
 	near, far := simulatedPipe(simulatedLatency)
 	t.Cleanup(near.Break)
 	p.link = near
-	p.mux = forward.NewMux(near, forward.MuxOptions{Windows: !o.noWindows, Origins: !o.noWindows, Memory: o.standby})
+	p.mux = forward.NewMux(near, forward.MuxOptions{Memory: o.standby})
 	p.active = newUnlistenedServer(t, Options{Backend: p.state, Reshard: p, Memory: o.active})
 	p.standby = newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p, Memory: o.standby})
 	go func() { // the clients notice any error
-		_ = forward.ServeMux(far, forward.MuxOptions{Windows: !o.noWindows, Memory: o.active}, func(c *forward.Channel) {
-			_ = p.active.ServeForwarded(c, "b", forward.VersionOutcomes)
+		_ = forward.ServeMux(far, forward.MuxOptions{Memory: o.active}, func(c *forward.Channel) {
+			_ = p.active.ServeForwarded(c, "b")
 		})
 	}()
 	return p
@@ -89,13 +88,13 @@ func (p *simulatedPair) Active() bool              { return false }
 func (p *simulatedPair) IsStaleLink(net.Conn) bool { return false }
 func (p *simulatedPair) Changed() <-chan struct{}  { return nil }
 
-func (p *simulatedPair) Open(context.Context) (net.Conn, forward.Version, error) {
+func (p *simulatedPair) Open(context.Context) (net.Conn, error) {
 	p.checks.Add(1)
 	if p.unreachable.Load() {
-		return nil, 0, errors.New("no active")
+		return nil, errors.New("no active")
 	}
 	c, err := p.mux.Open()
-	return c, forward.VersionOutcomes, err
+	return c, err
 }
 
 func (p *simulatedPair) Gate() *backend.Gate {

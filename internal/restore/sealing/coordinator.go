@@ -44,7 +44,7 @@ func (s *Service) Install(ctx context.Context, req admin.InstallRequest) (b admi
 		_, err := s.askAll(ctx, question{Brief: true, Archive: true}, survey{})
 		return b, err
 	case req.Restore == nil:
-		return b, admin.UsageErrorf("the request has no recovery target; use the replctl of this node")
+		return b, errOldCopy
 	}
 	// The copy's record will say whether the group may run alone.
 	a.record = rules.Record{Request: req.Restore, Alone: true}
@@ -95,6 +95,9 @@ func (s *Service) findCommit(ctx context.Context) (last admin.Branch, err error)
 	}
 	return last, err
 }
+
+var errOldCopy = admin.RefusedErrorf("the copy records no recovery target, so writes from before " +
+	"it could be lost; repeat replctl restore with this release")
 
 // whileBusy repeats try for a while if another restore is in its way. The pauses are random, so
 // that one of two restores prevails.

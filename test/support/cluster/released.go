@@ -10,11 +10,8 @@ import (
 	"repld/test/support/testenv"
 )
 
-// Releases lists the released commits, oldest first.
-var Releases = []string{
-	"c9e2632", "c37610b", "6c6602c3", "730195fe", "e595d583", "a0e0f634", "34d5455d", "17c245d7",
-	"0925cbc1",
-}
+// LastRelease is the commit of the last release, from which a rolling upgrade works.
+const LastRelease = "0925cbc1"
 
 var buildingRelease sync.Mutex
 
@@ -26,7 +23,7 @@ func Released(t testing.TB, commit string) string {
 	return releasedProgram(t, commit, "repld")
 }
 
-// ReleasedReplctl is like [Released] for replctl.
+// ReleasedReplctl is like [Released] for replctl, which it puts in the same directory.
 func ReleasedReplctl(t testing.TB, commit string) string {
 	t.Helper()
 	return releasedProgram(t, commit, "replctl")
@@ -34,13 +31,13 @@ func ReleasedReplctl(t testing.TB, commit string) string {
 
 func releasedProgram(t testing.TB, commit, name string) string {
 	t.Helper()
-	if commit != Releases[len(Releases)-1] {
+	if commit != LastRelease {
 		testenv.Long(t)
 	}
 	if err := exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
 		testenv.Missing(t, "git-history", "commit %s is missing: run git fetch --unshallow", commit)
 	}
-	path := Binary(t, name) + "-" + commit
+	path := filepath.Join(filepath.Dir(Binary(t, name)), "release-"+commit, name)
 	buildingRelease.Lock()
 	defer buildingRelease.Unlock()
 	if _, err := os.Stat(path); err == nil {
@@ -52,7 +49,7 @@ func releasedProgram(t testing.TB, commit, name string) string {
 		mv "$3.$$" "$3"`
 	build := exec.Command("sh", "-ec", script, "sh", commit, t.TempDir(), path, name)
 	if out, err := build.CombinedOutput(); err != nil {
-		testenv.SetupFailed(t, "build %s: %v\n%s", filepath.Base(path), err, out)
+		testenv.SetupFailed(t, "build %s: %v\n%s", path, err, out)
 	}
 	return path
 }
