@@ -5,20 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
 	"github.com/spf13/cobra"
 
-	"repld/internal/base/unixsocket"
 	"repld/internal/inspect"
-	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
+	"repld/internal/redis/psyncclient"
 )
 
 // watchOptions holds the arguments of replctl watch.
@@ -62,87 +57,46 @@ message gives an id to resume from.`,
 	return cmd
 }
 
-// redisOptions returns the options for connecting to the node.
-func (q *watchOptions) redisOptions(ctx context.Context, a *app) (*redis.Options, error) {
-	address, passwordFile := q.url, ""
-	if address == "" {
-		if !a.hasNode() {
-			return nil, usageError("no node specified: use --config FILE, --socket PATH or --url URL")
-		}
-		l, err := a.groupLocations(ctx)
-		if err != nil {
-			return nil, err
-		}
-		address, passwordFile = "unix://"+l.ClientSocket, l.PasswordFile
-	}
-	o, err := redis.ParseURL(address)
-	if err != nil {
-		return nil, usageError("--url: %v", err)
-	}
-	if o.Network == "unix" {
-		o.Dialer = func(ctx context.Context, _, path string) (net.Conn, error) {
-			c, err := unixsocket.Dial(ctx, path, watchBlock)
-			if err != nil {
-				return nil, fmt.Errorf("%w: %w", admin.ErrUnreachable, err)
-			}
-			return c, nil
-		}
-	}
-	o.Password = cmp.Or(o.Password, os.Getenv("REDISCLI_AUTH"))
-	if o.Password == "" && passwordFile != "" {
-		if err := usePasswordFile(o, passwordFile); err != nil {
-			return nil, fmt.Errorf("%w; set REDISCLI_AUTH to the password", err)
-		}
-	}
-	o.Protocol, o.PoolSize, o.MaxRetries, o.DisableIdentity, o.ContextTimeoutEnabled = 2, 1, -1, true, true
-	return o, nil
-}
-
 const (
-	watchBlock = 10 * time.Second
+	watchBlock = 10 * time.Second // less than the time that a [psyncclient.Conn] waits for a reply
 	watchRetry = 200 * time.Millisecond
 )
 
 func (a *app) followChanges(ctx context.Context, q *watchOptions) error {
-	o, err := q.redisOptions(ctx, a)
+	c, err := a.feedClient(ctx, q.url)
 	if err != nil {
 		return err
 	}
+	defer c.disconnect()
 	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
-	o.ReadTimeout = 3 * watchBlock
-	redis.SetLogger(&logging.VoidLogger{}) // relevant errors are printed below
-	c := redis.NewClient(o)
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })() // interrupts a blocked read
 	stream, id, unreachable := "repld:log@"+q.db+":"+cmp.Or(q.pattern, "*"), q.from, false
 	if id == "$" { // fix the start position now, so that no change is missed
-		if id, err = c.Do(ctx, "REPLD.POSITION").Text(); err != nil {
-			return fmt.Errorf("%s: %w", o.Addr, err)
+		if id, err = c.position(ctx); err != nil {
+			return fmt.Errorf("%s: %w", c.addr, err)
 		}
 	}
 	for ctx.Err() == nil {
-		answer, err := c.Do(ctx, "XREAD", "BLOCK", watchBlock.Milliseconds(), "STREAMS", stream, id).Slice()
-		var refused redis.Error
+		entries, err := c.read(ctx, stream, id)
+		refusal, refused := errors.AsType[psyncclient.Error](err)
 		switch {
-		case errors.Is(err, redis.Nil):
-			unreachable = false
-			continue
 		case ctx.Err() != nil:
 			return nil
-		case redis.HasErrorPrefix(err, "MASTERDOWN"):
-			return fmt.Errorf("%s: %w (--from %s)", o.Addr, err, id)
-		case errors.As(err, &refused) && !strings.HasPrefix(err.Error(), "LOADING"):
+		case strings.HasPrefix(string(refusal), "MASTERDOWN"):
+			return fmt.Errorf("%s: %w (--from %s)", c.addr, err, id)
+		case refused && !strings.HasPrefix(string(refusal), "LOADING"):
 			return err
 		case err != nil:
 			if !unreachable {
-				fmt.Fprintf(a.err, "replctl: %s is unreachable (%v); retrying from %s\n", o.Addr, err, id)
+				fmt.Fprintf(a.err, "replctl: %s is unreachable (%v); retrying from %s\n", c.addr, err, id)
 			}
 			unreachable = true
+			c.disconnect()
 			time.Sleep(watchRetry)
 			continue
 		}
 		unreachable = false
-		for _, entry := range answer[0].([]any)[1].([]any) {
+		for _, entry := range entries {
 			change := changeOf(entry.([]any))
 			if err := a.showChange(change, q.width); err != nil {
 				return err

@@ -18,7 +18,7 @@ func TestWatchOnIsolatedNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
-	replies := map[string]string{"HELLO": "-ERR unknown command\r\n", "XREAD": "-MASTERDOWN cut off\r\n"}
+	replies := map[string]string{"XREAD": "-MASTERDOWN cut off\r\n"}
 	go func() {
 		conn, err := l.Accept()
 		if err != nil {

@@ -27,6 +27,14 @@ type Conn struct {
 	failed       error  // error of an earlier Do whose reply may still arrive
 }
 
+// NewConn returns a Conn on an established connection, and closes that when ctx ends.
+func NewConn(ctx context.Context, raw net.Conn) *Conn {
+	c := &Conn{raw: raw}
+	c.setReader(raw)
+	c.stopOnCancel = context.AfterFunc(ctx, func() { _ = raw.Close() })
+	return c
+}
+
 func (c *Conn) setReader(from io.Reader) { c.r = bufio.NewReaderSize(from, 64<<10) }
 
 // Close ends the connection.
@@ -59,44 +67,98 @@ func (c *Conn) send(words ...string) error {
 	return err
 }
 
+// replyLimits bounds what a server can make a Conn allocate.
+type replyLimits struct {
+	bulkBytes int
+	depth     int // of nested arrays
+}
+
 // Do sends a command whose reply is a single string or integer. After a failure other than an
 // Error, all later calls fail too, because they could read the reply to the earlier command.
 func (c *Conn) Do(words ...string) (string, error) {
-	if c.failed != nil {
-		return "", c.failed
+	reply, err := c.call(replyLimits{bulkBytes: 1 << 20}, words)
+	text, ok := reply.(string)
+	if err == nil && !ok {
+		return "", errProtocol
 	}
-	reply, err := c.roundTrip(words...)
-	if !errors.As(err, new(Error)) {
-		c.failed = err
-	}
-	return reply, err
+	return text, err
 }
 
-func (c *Conn) roundTrip(words ...string) (string, error) {
+// DoArray is like [Conn.Do] for a command that returns data in an array. An item is a string, also
+// for an integer, or a []any, an [Error] or nil. The result is nil if the reply is null.
+func (c *Conn) DoArray(words ...string) ([]any, error) {
+	reply, err := c.call(replyLimits{bulkBytes: 512 << 20, depth: 8}, words)
+	items, ok := reply.([]any)
+	if reply != nil && !ok {
+		return nil, errProtocol
+	}
+	return items, err
+}
+
+func (c *Conn) call(limits replyLimits, words []string) (any, error) {
+	if c.failed != nil {
+		return nil, c.failed
+	}
+	reply, err := c.roundTrip(limits, words)
+	if err != nil {
+		c.failed = err
+		return nil, err
+	}
+	if refusal, ok := reply.(Error); ok {
+		return nil, refusal
+	}
+	return reply, nil
+}
+
+func (c *Conn) roundTrip(limits replyLimits, words []string) (any, error) {
 	if err := c.raw.SetReadDeadline(time.Now().Add(requestTimeout)); err != nil {
-		return "", err
+		return nil, err
 	}
 	if err := c.send(words...); err != nil {
-		return "", err
+		return nil, err
 	}
+	return c.readReply(limits)
+}
+
+func (c *Conn) readReply(limits replyLimits) (any, error) {
 	line, err := c.readLine()
 	switch {
 	case err != nil:
-		return "", err
+		return nil, err
 	case line == "":
-		return "", errProtocol
+		return nil, errProtocol
+	case line == "$-1", line == "*-1":
+		return nil, nil
 	case line[0] == '-':
-		return "", Error(line[1:])
-	case line[0] == '$':
-		n, err := strconv.Atoi(line[1:])
-		if err != nil || n < 0 || n > 1<<20 {
-			return "", errProtocol
-		}
-		b := make([]byte, n+2)
+		return Error(line[1:]), nil
+	case line[0] == '+', line[0] == ':':
+		return line[1:], nil
+	}
+	n, err := strconv.Atoi(line[1:])
+	switch {
+	case err != nil || n < 0:
+		return nil, errProtocol
+	case line[0] == '$' && n <= limits.bulkBytes:
+		b := make([]byte, n+len("\r\n"))
 		_, err = io.ReadFull(c.r, b)
 		return string(b[:n]), err
+	case line[0] == '*' && limits.depth > 0:
+		limits.depth--
+		return c.readItems(n, limits)
 	}
-	return line[1:], nil
+	return nil, errProtocol
+}
+
+func (c *Conn) readItems(n int, limits replyLimits) ([]any, error) {
+	items := []any{}
+	for range n {
+		item, err := c.readReply(limits)
+		if err != nil {
+			return nil, err
+		}
+		items = append(items, item)
+	}
+	return items, nil
 }
 
 var errProtocol = errors.New("the source sent an invalid reply")

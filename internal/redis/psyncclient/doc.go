@@ -1,5 +1,6 @@
 // Package psyncclient connects to a Redis or Valkey server as a replica. It receives an RDB
-// snapshot and then every write command with its replication offset.
+// snapshot and then every write command with its replication offset. A [Conn] also sends
+// ordinary commands, to any server.
 //
 // # Guarantees
 //

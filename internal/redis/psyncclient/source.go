@@ -73,15 +73,16 @@ func Dial(ctx context.Context, s Source) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{raw: raw}
+	c := NewConn(ctx, raw)
 	if s.TLS {
-		if c.raw, err = s.startTLS(ctx, raw); err != nil {
-			_ = raw.Close()
+		secured, err := s.startTLS(ctx, raw)
+		if err != nil {
+			_ = c.Close()
 			return nil, err
 		}
+		c.raw = secured
+		c.setReader(secured)
 	}
-	c.setReader(c.raw)
-	c.stopOnCancel = context.AfterFunc(ctx, func() { _ = raw.Close() })
 	if err := c.login(s); err != nil {
 		_ = c.Close()
 		return nil, err
