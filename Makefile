@@ -269,15 +269,17 @@ lint: $(GOLANGCI_LINT) $(ACTIONLINT) ## gofmt, go vet, staticcheck, golangci-lin
 	$(GOLANGCI_LINT) run && cd tools/bench && $(CURDIR)/$(GOLANGCI_LINT) run
 	$(ACTIONLINT) .github/workflows/*.yml
 	@! GOOS=windows go list -deps ./client ./cmd/replctl | grep -x golang.org/x/sys/unix || { echo 'Windows lacks this package: see make cross'; exit 1; }
+	@! go list -deps ./cmd/replctl | grep go-redis || { echo 'go-redis adds 12 MB to replctl: use psyncclient.Conn'; exit 1; }
 	go mod verify
+
+# The commit of the last release, the only one that must work beside this checkout.
+LAST_RELEASE := 0925cbc1
 
 include deploy/targets.mk
 
-RELEASES := c9e2632 c37610b 6c6602c3 730195fe e595d583 a0e0f634 34d5455d 17c245d7 0925cbc1
-
 .PHONY: api-check
-api-check: $(APIDIFF) ## compare the public packages with each released commit (SHORT=1: with the last one)
-	tools/apicheck/check.sh $(CURDIR)/$(APIDIFF) $(if $(SHORT),$(lastword $(RELEASES)),$(RELEASES))
+api-check: $(APIDIFF) ## compare the Go packages client and server with the last release
+	tools/api-check.sh $(CURDIR)/$(APIDIFF) $(LAST_RELEASE)
 
 FUZZED = $(shell git ls-files '*_test.go' | xargs grep -l '^func Fuzz' | xargs -n 1 dirname | sort -u)
 

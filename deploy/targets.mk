@@ -5,7 +5,7 @@ HELM       := bin/tools/helm@4.2.0/bin/helm
 KUBERNETES := bin/tools/kubernetes@1.34.3/bin/kubelet
 GOLICENSES := bin/tools/go-licenses@2.0.1/bin/go-licenses
 SYFT       := bin/tools/syft@1.44.0/bin/syft
-RELEASED   := $(addprefix bin/tools/repld@,0.3.0 0.4.0 0.5.0 0.6.0 0.7.0 0.8.0 0.9.0)
+RELEASED   := bin/tools/repld@$(LAST_RELEASE)
 DEPLOYTEST := CI=true go test $(ALL_TIERS) -count 1 -timeout 1h -v ./test/deploy -run
 
 $(HELM):
@@ -20,17 +20,11 @@ $(KUBERNETES):
 	micromamba create -q -y -p $(CURDIR)/$(@D:/bin=) -c conda-forge coredns=1.8.4 \
 	  $(foreach part,server node client,kubernetes-$(part)=$(tool_version))
 
-# The charts and the static binaries of the releases from which test-kubernetes upgrades.
-commit@0.3.0 := 6c6602c3
-commit@0.4.0 := 730195fe
-commit@0.5.0 := e595d583
-commit@0.6.0 := a0e0f634
-commit@0.7.0 := 34d5455d
-commit@0.8.0 := 17c245d7
-commit@0.9.0 := 0925cbc1
-$(RELEASED:=/bin/repld): bin/tools/repld@%/bin/repld:
-	tools/unpack-release.sh $(commit@$*) bin/tools/repld@$*
-	CGO_ENABLED=0 $(MAKE) -C bin/tools/repld@$* build VERSION=$*
+# The chart and the static binaries of the release from which test-kubernetes upgrades. Its own
+# Makefile expands RELEASE.
+$(RELEASED)/bin/repld:
+	tools/unpack-release.sh $(LAST_RELEASE) $(RELEASED)
+	CGO_ENABLED=0 $(MAKE) -C $(RELEASED) build VERSION='$$(RELEASE)'
 
 .PHONY: licenses sbom image manifest release test-sbom test-reproducible test-kubernetes test-publish test-pacemaker test-vm
 
@@ -88,7 +82,7 @@ test-kubernetes test-publish: $(HELM)
 test-e2e: $(if $(findstring deploy,$(or $(PKG),./test/deploy)),$(HELM) licenses)
 test-e2e test-kubernetes test-publish: export PATH := $(CURDIR)/$(dir $(HELM)):$(CURDIR)/$(dir $(KUBERNETES)):$(PATH)
 
-test-kubernetes: packages $(KUBERNETES) $(RELEASED:=/bin/repld) ## the manifest and the chart on Kubernetes with three kubelets (needs root)
+test-kubernetes: packages $(KUBERNETES) $(RELEASED)/bin/repld ## the manifest and the chart on Kubernetes with three kubelets (needs root)
 	TEST_KUBERNETES=1 RELEASED='$(abspath $(RELEASED))' $(DEPLOYTEST) TestKubernetes
 
 test-publish: packages ## push the images and the chart to a registry on loopback (needs root and docker-registry)

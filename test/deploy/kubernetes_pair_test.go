@@ -8,9 +8,6 @@ import (
 	"testing"
 )
 
-// lastWithDerivedShrink is the last release in which a pair has sync.policy shrink unasked.
-const lastWithDerivedShrink = "0.9.0"
-
 // pairInstallation returns the commands that install two data nodes and a witness. They end with
 // the list of values.
 func pairInstallation(t *testing.T) string {
@@ -34,7 +31,7 @@ func testPairAllowsOneCopy(t *testing.T, released string) {
 	}
 
 	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Allow one copy")) })
-	checkUpgraded(t, w, released)
+	checkUpgraded(t, w)
 	failOver(t, w)
 }
 
@@ -44,7 +41,7 @@ func testPairGetsThirdNode(t *testing.T, released string) {
 	certificate, _, _ := strings.Cut(documented(t, ownSecretPage, "Add a node"), "helm upgrade")
 	shell(t, dir, strings.ReplaceAll(certificate, "db-3", "db-2"))
 	shell(t, dir, documented(t, "kubernetes.md", "Turn the witness into a data node"))
-	checkUpgraded(t, w, released)
+	checkUpgraded(t, w)
 	eventually(t, "kubectl", "exec", "db-2", "--", "replctl", "switchover", "db-2")
 	failOver(t, w)
 }

@@ -24,13 +24,10 @@ func TestKubernetes(t *testing.T) {
 		t.Setenv("KUBECONFIG", "/run/kubeconfig")
 		t.Setenv("CHART", "deploy/helm/repld") // for the manual's commands
 		onFailure(t, "tail -n 8 /var/log/*.log")
-		released := strings.Fields(os.Getenv("RELEASED")) // built trees named repld@VERSION
-		images := []string{image, importRedisCLI(t)}
-		for _, tree := range released {
-			images = append(images, "localhost/repld:"+versionOf(tree))
-			run(t, "../../deploy/image/build.sh", tree+"/bin", images[len(images)-1])
-		}
-		run(t, "testdata/kubernetes.sh", images...)
+		released := os.Getenv("RELEASED") // the built tree of the last release
+		releasedImage := "localhost/repld:" + releasedTag
+		run(t, "../../deploy/image/build.sh", released+"/bin", releasedImage)
+		run(t, "testdata/kubernetes.sh", image, releasedImage, importRedisCLI(t))
 		shell(t, ".", "helm template other "+chart+" --values testdata/values.yaml |"+
 			"kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f -")
 
@@ -56,19 +53,13 @@ func TestKubernetes(t *testing.T) {
 			testPods(t, "db", dir, w)
 			testNewGroup(t, dir, w)
 		})
-		for i, tree := range released {
-			t.Run("upgrade from "+versionOf(tree), func(t *testing.T) {
-				dir, w := testUpgrade(t, tree)
-				if i == len(released)-1 {
-					testResize(t, dir, w)
-				}
-			})
-			if versionOf(tree) == lastWithDerivedShrink {
-				t.Run("pair allows one copy", func(t *testing.T) { testPairAllowsOneCopy(t, tree) })
-				t.Run("pair gets a third data node", func(t *testing.T) { testPairGetsThirdNode(t, tree) })
-			}
-		}
-		t.Run("no updater", func(t *testing.T) { testUpgradeWithoutUpdater(t, released[0]) })
+		t.Run("upgrade", func(t *testing.T) {
+			dir, w := testUpgrade(t, released)
+			testResize(t, dir, w)
+		})
+		// Only in 0.9.0 does a pair have sync.policy shrink unasked.
+		t.Run("pair allows one copy", func(t *testing.T) { testPairAllowsOneCopy(t, released) })
+		t.Run("pair gets a third data node", func(t *testing.T) { testPairGetsThirdNode(t, released) })
 		t.Run("shards", testShards)
 		t.Run("restore", testRestore)
 	})

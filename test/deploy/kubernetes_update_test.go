@@ -104,47 +104,37 @@ func activeOfGroup(t *testing.T, group string) string {
 	return activeNode(t, "kubectl", "exec", "db-0", "--", "replctl", "--group", group)
 }
 
-func versionOf(tree string) string { return tree[strings.LastIndex(tree, "@")+1:] }
-
-// testUpgradeWithoutUpdater follows the advice that an upgrade of the chart of 0.3.0 gives. It
-// needs no running pod.
-func testUpgradeWithoutUpdater(t *testing.T, released string) {
-	dir := newDeployment(t, released+"/deploy")
-	shell(t, dir, "helm install db deploy/helm/repld --set storage.size=1024Mi") // stored as 1Gi
-	upgrade := []string{"upgrade", "db", chart, "--reuse-values", "--set", "updater.enabled=false"}
-	_, err := try("helm", upgrade...)
-	_, advice, ok := strings.Cut(fmt.Sprint(err), "first run: ")
-	if !ok {
-		t.Fatalf("no advice: %v", err)
-	}
-	shell(t, dir, advice)
-	run(t, "helm", upgrade...)
-}
+// releasedTag is the tag of the last release's image. Its version would not do, because this
+// checkout has the same one until the next release.
+const releasedTag = "released"
 
 // testUpgrade upgrades a cluster from the chart and image of a release.
 func testUpgrade(t *testing.T, released string) (string, *writer) {
 	install := strings.TrimSpace(documented(t, ownSecretPage, "Deploy with Helm"))
 	dir, w := installReleased(t, released, install+",antiAffinity.required=false")
 	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Upgrade")) })
-	checkUpgraded(t, w, released)
+	checkUpgraded(t, w)
 	return dir, w
 }
 
 // installReleased runs install with the chart of a release, and then puts this chart in its place.
 func installReleased(t *testing.T, released, install string) (string, *writer) {
 	dir := newDeployment(t, released+"/deploy")
+	// The value image.tag would outlast the upgrade. The updater knows a chart by its version.
+	run(t, "sed", "-i", "-e", "s/^appVersion: .*/appVersion: "+releasedTag+"/",
+		"-e", "s/^version: .*/&-"+releasedTag+"/", dir+"/deploy/helm/repld/Chart.yaml")
 	shell(t, dir, install)
 	w := startWriter(t, sentinelClient(t, dir, "shop"), 50*time.Millisecond)
-	w.verify(t, "the start of "+versionOf(released))
+	w.verify(t, "the start of the last release")
 	run(t, "rm", "-r", dir+"/deploy")
 	run(t, "cp", "-r", "../../deploy", dir)
 	return dir, w
 }
 
-func checkUpgraded(t *testing.T, w *writer, released string) {
+func checkUpgraded(t *testing.T, w *writer) {
 	w.verify(t, "the upgrade")
 	images := run(t, "kubectl", "get", "pods", "-o", "jsonpath={..containers[*].image}")
-	if strings.Contains(images, ":"+versionOf(released)) {
+	if strings.Contains(images, ":"+releasedTag) {
 		t.Errorf("the pods run %s", images)
 	}
 }
