@@ -103,16 +103,14 @@ groups:
         annotations:
           summary: "{{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} has the alarm {{ $labels.alarm }}"
           action: "The status page shows the node, the cause and the fix, and replctl status the details."
-      # Nodes before 0.4.0 report only the number of their alarms.
       - alert: RepldAlarm
         expr: >-
           max by (namespace, cluster, group, alarm) (repld_alarm_raised unless on (namespace, cluster, group, alarm)
             repld_alarm_raised{level="critical", alarm!~"no-active|no-take-over|shard-down|slots"})
-          or (repld_alarms > 0 unless ignoring (alarm, level) repld_alarm_raised)
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} has {{ with $labels.alarm }}the alarm {{ . }}{{ else }}alarms on {{ $labels.node }}{{ end }}"
+          summary: "{{ with $labels.namespace }}{{ . }}/{{ end }}{{ $labels.cluster }}{{ with $labels.group }}/{{ . }}{{ end }} has the alarm {{ $labels.alarm }}"
           action: "The status page shows the node, the cause and the fix, and replctl status the details."
       - alert: RepldWritesUnknown
         expr: increase(repld_unknown_outcomes_total[5m]) > 0

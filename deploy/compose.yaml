@@ -3,8 +3,6 @@
 # at a time:
 #
 #   docker-compose exec a replctl drain && docker-compose up -d --force-recreate a
-#
-# A container of 0.3.0 or older has no drain: write `replctl status` in its place.
 x-node: &node
   image: ${IMAGE:-localhost/repld:0.9.0}
   restart: unless-stopped

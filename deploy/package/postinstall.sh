@@ -1,7 +1,6 @@
 #!/bin/sh
 # Creates the user and directories. An upgrade restarts nothing: the operator starts
-# repld-restart.service. A node of 0.3.0 or older cannot drain, and is restarted with
-# `replctl status && systemctl restart repld && replctl wait`, one machine at a time.
+# repld-restart.service.
 set -e
 getent group repld >/dev/null || groupadd --system repld
 getent passwd repld >/dev/null || useradd --system --gid repld --home-dir /var/lib/repld --no-create-home --shell /usr/sbin/nologin repld

@@ -56,7 +56,6 @@ var troubles = []struct{ alert, metric, labels, well, ill string }{
 	{"RepldSizeLimit", "repld_size_used_bytes", "", "950", "980"},
 	{"RepldSizeLimit", "repld_size_limit_bytes", "", "1000", "900"},
 	{"RepldWritesDelayed", "repld_background_write_delay_seconds", "", "0", "0.01"},
-	{"RepldAlarm", "repld_alarms", "", "0", "2"},
 	{"RepldWritesUnknown", "repld_unknown_outcomes_total", "", "7", "7+1"},
 	{"RepldWritesRefused", "repld_refused_writes_total", "", "7", "7+1"},
 	{"RepldLag", "repld_lag_seconds", "", "0.1", "30"},
@@ -128,7 +127,6 @@ func (c *ruleCases) addAlarms() {
 	for _, kind := range doctor.Kinds() {
 		series, alert := map[string]string{seriesOf("up", "prod", "a", ""): "1x15"}, "RepldAlarm"
 		for _, node := range []string{"a", "b"} {
-			series[seriesOf("repld_alarms", "prod", node, "")] = "1x15"
 			series[seriesOf("repld_alarm_raised", "prod", node, fmt.Sprintf("alarm=%q,level=%q", kind.Name(), kind.Severity))] = "1x15"
 		}
 		if kind.Severity == doctor.Critical && !slices.Contains(pagedByOtherRule, kind.Name()) {

@@ -65,7 +65,7 @@ serviceAccount:
 # The Deployment RELEASE-updater, which replaces outdated pods without a loss of quorum.
 updater:
   enabled: true        # false: a pod is updated only when you delete it
-  imageTag: ""         # default: image.tag; set it if that is 0.3.0
+  imageTag: ""         # default: image.tag
 
 # Nodes that replctl node remove has removed. Lowering replicas is refused for any other.
 removedNodes: []

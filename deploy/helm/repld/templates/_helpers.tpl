@@ -39,8 +39,8 @@ witness:
 {{- end }}
 
 {{/*
-The values that the chart of 0.3.0 lacks, with their defaults, because helm upgrade --reuse-values
-does not add those of values.yaml. The application's Secret names the forwarding Service, so
+The values that an installation may lack, with their defaults, because helm upgrade --reuse-values
+never adds those of a later values.yaml. The application's Secret names the forwarding Service, so
 credentials.generate turns that on.
 */}}
 {{- define "repld.added" -}}
@@ -142,12 +142,6 @@ whatever the other pods do.
 {{- $size := (first .volumeClaimTemplates).spec.resources.requests.storage }}
 {{- if ne (include "repld.bytes" $size) (include "repld.bytes" $set.storage.size) }}
 {{- fail (printf "the StatefulSet %s cannot change its storage.size of %s: see \"Grow the volumes\" in docs/operating/kubernetes.md" $set.name $size) }}
-{{- end }}
-{{- /* Kubernetes has added this field to the chart of 0.3.0, so Helm does not remove it. */}}
-{{- $defaulted := eq (dig "updateStrategy" "rollingUpdate" "partition" 1 . | int) 0 }}
-{{- if and $defaulted (not (include "repld.added" $ | fromYaml).updater.enabled) }}
-{{- $patch := `{"spec":{"updateStrategy":{"type":"OnDelete","rollingUpdate":null}}}` }}
-{{- fail (printf "to upgrade without the updater, first run: kubectl --namespace %s patch statefulset %s -p '%s'" $.Release.Namespace $set.name $patch) }}
 {{- end }}
 {{- end }}
 {{- end }}
