@@ -21,7 +21,7 @@ import (
 // Written is the time of all records.
 var Written = time.UnixMilli(1_800_000_000_000)
 
-//go:embed *
+//go:embed *.frame
 var files embed.FS
 
 // Frame returns the frame of that name.
