@@ -32,7 +32,8 @@ func TestPeerThatIsTooOldGetsNoSessionAndNoLink(t *testing.T) {
 		eventually(t, "the procedure on "+m.o.Node, func() bool {
 			return strings.Contains(m.Peers()[0].Refusal.Message, "stop all nodes")
 		})
-		if _, err := m.DialLink(t.Context(), m.Peers()[0].Name, linkReach); !errors.Is(err, ErrRefused) {
+		peer := m.Peers()[0]
+		if _, err := m.DialAt(t.Context(), peer.Name, linkReach, peer.Addr); !errors.Is(err, ErrRefused) {
 			t.Errorf("a link from %s: %v", m.o.Node, err)
 		}
 	}
@@ -50,12 +51,12 @@ func TestLinksWaitForTheCheckOfTheRelease(t *testing.T) {
 		return false, nil
 	})
 	eventually(t, "a failed check", func() bool { return strings.Contains(a.Peers()[0].LastError, "no answer") })
-	if _, err := b.DialLink(t.Context(), "a", linkReach); err == nil || a.Connected("b") {
+	if _, err := b.DialAt(t.Context(), "a", linkReach, "a"); err == nil || a.Connected("b") {
 		t.Errorf("before the check: link %v, session %t", err, a.Connected("b"))
 	}
 	answers.Store(true)
 	waitConnected(t, a, "b")
-	link, err := b.DialLink(t.Context(), "a", linkReach)
+	link, err := b.DialAt(t.Context(), "a", linkReach, "a")
 	must(t, err)
 	must(t, link.Close())
 }

@@ -27,7 +27,7 @@ func testForwardedCommandsLeaveASilentActive(t *testing.T) {
 	from := c.nodes[c.others(old)[0]]
 	var link net.Conn
 	until(t, func() (err error) {
-		link, _, err = from.forwarder.Open(t.Context())
+		link, err = from.forwarder.Open(t.Context())
 		return err
 	})
 	epoch := c.nodes[old].epoch()

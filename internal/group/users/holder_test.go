@@ -26,7 +26,7 @@ func (n *testNode) SetReplicatedUsers(rules map[string]string) int {
 	return 0
 }
 
-func (*testNode) Protocol(string) int { return Protocol }
+func (*testNode) Connected(string) bool { return true }
 
 func (n *testNode) Call(_ context.Context, _, _ string, _, out any) error {
 	n.now += n.delay

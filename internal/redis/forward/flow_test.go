@@ -39,7 +39,7 @@ func keepWriting(t *testing.T, m *Mux, channels, size int) {
 // R29: on a full stream, every channel sends in every round, whatever the size of its messages.
 func TestChannelsTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMux(nil, o)
+		m := newMux(nil, MuxOptions{})
 		defer m.stopWriting()
 		const writesPerRound = 4
 		const short, long = writesPerRound * shortShare / maxFrame, writesPerRound * longShare / maxFrame
@@ -62,7 +62,7 @@ func TestChannelsTakeTurns(t *testing.T) {
 
 func TestShortMessagePassesLongOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMux(nil, o)
+		m := newMux(nil, MuxOptions{})
 		defer m.stopWriting()
 		keepWriting(t, m, 100, maxWindow)
 		nextWrite(m)

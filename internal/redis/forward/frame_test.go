@@ -23,10 +23,10 @@ const (
 	goldenClose  = "0000000000000001 06 000000"
 )
 
-// The frames match the package comment, and a peer of version 5 gets none that it does not know.
+// The frames match the package comment.
 func TestFrameFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := newMux(nil, o)
+		m := newMux(nil, MuxOptions{})
 		c := mustOpen(t, m)
 		c.tryWrite([]byte("*"))
 		c.expect(1 << 20)
@@ -36,10 +36,7 @@ func TestFrameFormat(t *testing.T) {
 		l.EndWait()
 		_ = c.CloseWrite()
 		_ = c.Close()
-		want := goldenOpen + goldenData + goldenEnd
-		if o.Windows {
-			want = goldenOpen + goldenData + goldenCredit + goldenLeave + goldenEnd + goldenClose
-		}
+		want := goldenOpen + goldenData + goldenCredit + goldenLeave + goldenEnd + goldenClose
 		if !bytes.Equal(m.out.frames, unhex(t, want)) {
 			t.Errorf("got %x, want %s", m.out.frames, want)
 		}

@@ -80,7 +80,7 @@ func TestChannelsShareAWrite(t *testing.T) {
 		near, far := net.Pipe()
 		defer near.Close()
 		stream := &countedStream{Conn: near}
-		m := NewMux(stream, o)
+		m := NewMux(stream, MuxOptions{})
 		var last *Channel
 		for range 100 {
 			if last = mustOpen(t, m); !last.tryWrite([]byte("request")) {
@@ -161,7 +161,7 @@ func TestChannelDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, _ := net.Pipe() // nothing is read or written
 		defer near.Close()
-		c, began := mustOpen(t, NewMux(near, o)), time.Now()
+		c, began := mustOpen(t, NewMux(near, MuxOptions{})), time.Now()
 		_ = c.SetDeadline(began.Add(time.Second))
 		_ = c.SetDeadline(began.Add(time.Minute))
 		_, err := c.Read(make([]byte, 1))

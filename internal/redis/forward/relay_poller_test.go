@@ -13,10 +13,8 @@ func FuzzRelayReplies(f *testing.F) {
 	seed.Add(f, []byte(" news s shard"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		reply := bytes.Split(text, []byte(" "))
-		for head, hasLSN := range map[int]bool{2: false, 3: true} {
-			if _, list, err := parseMessages(reply, hasLSN); err == nil && head+3*len(list) != len(reply) {
-				t.Errorf("%d messages in %q", len(list), reply)
-			}
+		if _, list, err := parseMessages(reply); err == nil && 3+3*len(list) != len(reply) {
+			t.Errorf("%d messages in %q", len(list), reply)
 		}
 		if list, err := parseChannels(reply); err == nil && 2*len(list) != len(reply) {
 			t.Errorf("%d channels in %q", len(list), reply)

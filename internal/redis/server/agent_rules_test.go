@@ -378,7 +378,7 @@ func TestAgentGetsOnlyItsOwnMessages(t *testing.T) {
 			expectStarts(t, s.link().do("REPLD.LISTENERS CHANGES "+counts), "-NOPERM")
 		}
 		// The forms of a standby, and the subscriptions of another agent.
-		for _, line := range []string{"REPLD.MESSAGES x 0", "REPLD.MESSAGES x 0 1", "REPLD.UNSENT 0", "REPLD.LISTENERS 0 other 1"} {
+		for _, line := range []string{"REPLD.MESSAGES x 0 1", "REPLD.UNSENT 0", "REPLD.LISTENERS 0 other 1"} {
 			expectStarts(t, s.link().do(line), "-"+errStandbysOnly)
 		}
 		expectStarts(t, n.stream("narrow").link().do("REPLD.MESSAGES x 0 1 9 "+r.reports.channel()), "refused: READONLY")

@@ -260,7 +260,7 @@ func TestAdmissionModel(t *testing.T) {
 		return "delivered beyond the budget"
 	}
 	for _, size := range []int{neverRefused, neverRefused + 1} {
-		for _, m := range []message{{size, false, false}, {size, false, true}, {size, true, false}, {size, true, true}} {
+		for _, m := range []message{{size, false}, {size, true}} {
 			for _, event := range []string{"memory is freed", "the wait times out", "the link ends"} {
 				got := fate(m, event)
 				if (m.effects && got == "dropped") || (!m.effects && size > neverRefused && got == "delivered beyond the budget") {

@@ -12,7 +12,7 @@ import (
 // R25: a half-close behind a transaction does not abort it.
 func TestHalfCloseKeepsForwardedWatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		p := newSimulatedPairWith(t, pairOptions{no})
+		p := newSimulatedPair(t)
 		c := p.connect(p.standby)
 		c.send("WATCH k\r\nPING\r\nGET k\r\nMULTI\r\nINCR k\r\nEXEC\r\n")
 		p.standby.sessions()[0].end.Record(ending.InputClosed)
@@ -23,7 +23,7 @@ func TestHalfCloseKeepsForwardedWatch(t *testing.T) {
 // R12: the link that stays open for it does not keep the session of a client that is gone.
 func TestUnansweredWatchEndsAfterItsClient(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		p := newSimulatedPairWith(t, pairOptions{no})
+		p := newSimulatedPair(t)
 		p.connect(p.active).do("CLIENT PAUSE 600000 ALL")
 		c := p.connect(p.standby)
 		c.send("WATCH k\r\n")
