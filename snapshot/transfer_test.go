@@ -32,7 +32,7 @@ func (h *history) write(n int) []*wal.Frame {
 		if err := x.Set(fmt.Appendf(nil, "key-%d", lsn%500), make([]byte, 200), 0); err != nil {
 			h.t.Fatal(err)
 		}
-		f, err := wal.EncodeFrame(h.end, wal.FrameOptions{Epoch: 1}, []wal.Record{{LSN: lsn, Kind: wal.KindEffects, Payload: x.Effects()}})
+		f, err := wal.EncodeFrame(h.end, wal.FrameOptions{Epoch: 1}, []wal.Record{{LSN: lsn, Kind: x.RecordKind(), Payload: x.Effects()}})
 		if err != nil {
 			h.t.Fatal(err)
 		}

@@ -18,17 +18,17 @@ import (
 func TestApplyRefuses(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &frameBuilder{t: t}
-	one := c.frame(wal.KindEffects, effects(t, s, setKeys(2, 10)))
+	one := c.frame(effects(t, s, setKeys(2, 10)))
 	if err := s.Apply([]*wal.Frame{one, one}); err != nil {
 		t.Fatal(err)
 	}
 	at := c.end
-	two := c.frame(wal.KindEffects, effects(t, s, setKeys(3, 10)))
+	two := c.frame(effects(t, s, setKeys(3, 10)))
 	three := c.frame(wal.KindMark, []byte("m"))
 
 	other := &frameBuilder{t: t}
-	otherOne := other.frame(wal.KindEffects, effects(t, s, setKeys(3, 20)))
-	otherTwo := other.frame(wal.KindEffects, effects(t, s, setKeys(3, 30)))
+	otherOne := other.frame(effects(t, s, setKeys(3, 20)))
+	otherTwo := other.frame(effects(t, s, setKeys(3, 30)))
 	bad := &frameBuilder{t: t, end: at}
 	straddle := &frameBuilder{t: t}
 	straddle.add(wal.KindMark, nil)
@@ -79,7 +79,7 @@ func TestDigestIgnoresBatching(t *testing.T) {
 		}
 		_ = x.Set(fmt.Appendf(nil, "k%d", i%70), bytes.Repeat([]byte{byte(i)}, 3000), int64(i%3)*1e15)
 		_, _ = x.Delete(fmt.Appendf(nil, "k%d", i%40))
-		x.Commit(c.add(wal.KindEffects, x.Effects()))
+		x.Commit(c.add(x.RecordKind(), x.Effects()))
 		if i%3 == 0 {
 			frames = append(frames, c.cut())
 		}
@@ -132,10 +132,10 @@ func TestMarks(t *testing.T) {
 	var marks []DigestMark
 	s := openTest(t, Options{OnMark: func(m DigestMark) { marks = append(marks, m) }})
 	c := &frameBuilder{t: t}
-	one := c.frame(wal.KindEffects, effects(t, s, setKeys(3, 10)))
+	one := c.frame(effects(t, s, setKeys(3, 10)))
 	c.add(wal.KindMark, []byte("id-1"))
-	two := c.frame(wal.KindEffects, effects(t, s, setKeys(1, 20)))
-	three := c.frame(wal.KindEffects, effects(t, s, setKeys(2, 30)))
+	two := c.frame(effects(t, s, setKeys(1, 20)))
+	three := c.frame(effects(t, s, setKeys(2, 30)))
 	if err := s.Apply([]*wal.Frame{one, two, three}); err != nil {
 		t.Fatal(err)
 	}

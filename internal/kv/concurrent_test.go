@@ -96,7 +96,7 @@ func TestConcurrent(t *testing.T) {
 		if err := pair(i)(x); err != nil {
 			t.Fatal(err)
 		}
-		x.Commit(c.add(wal.KindEffects, x.Effects()))
+		x.Commit(c.add(x.RecordKind(), x.Effects()))
 		if err := s.Apply([]*wal.Frame{c.cut()}); err != nil {
 			t.Fatal(err)
 		}

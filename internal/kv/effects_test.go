@@ -73,29 +73,36 @@ func TestWalkEffects(t *testing.T) {
 	s := openTest(t, Options{})
 	c := &frameBuilder{t: t}
 	write(t, s, c, func(x *Txn) error { return x.Set([]byte("old"), nil, 5000) })
-	p := effects(t, s, func(x *Txn) error {
+	kind, p := effects(t, s, func(x *Txn) error {
 		_ = x.Set([]byte("old"), []byte("v"), 7000)
 		_, err := x.Delete([]byte("old"))
-		_ = x.Clear()
 		_ = x.Set(nil, []byte("empty key"), 0)
 		_ = x.Set([]byte("b"), nil, 0)
 		return err
 	})
 	var got []string
-	err := layout.WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(e layout.Effect) error {
+	err := layout.WalkEffects(wal.Record{Kind: kind, Payload: p}, func(e layout.Effect) error {
 		got = append(got, fmt.Sprintf("%v %v %q %v %q %d %d", e.Op, e.Row, e.Key, e.Type, e.Value, e.ExpireAt, e.Count))
 		return nil
 	})
 	want := []string{
 		`del expiry "old" none "" 5000 0`, `set key "old" string "v" 7000 0`, `set expiry "old" none "" 7000 0`,
 		`del key "old" none "" 0 0`, `del expiry "old" none "" 7000 0`,
-		`clear key "" none "" 0 0`, `set key "" string "empty key" 0 0`, `set key "b" string "" 0 0`, `set system "" none "" 0 2`,
+		`set key "" string "empty key" 0 0`, `set key "b" string "" 0 0`, `set system "" none "" 0 2`,
 	}
 	if err != nil || strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Fatalf("%v\n%s\nwant\n%s", err, strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
+	got = nil
+	err = layout.WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: encode(rdel("\x01", "\x04"))}, func(e layout.Effect) error {
+		got = append(got, fmt.Sprint(e.Op, " ", e.Row))
+		return nil
+	})
+	if err != nil || strings.Join(got, "\n") != "clear key" {
+		t.Errorf("a flush of state version 1 is %q, %v", got, err)
+	}
 	stop := errors.New("stop")
-	if err := layout.WalkEffects(wal.Record{Kind: wal.KindEffects, Payload: p}, func(layout.Effect) error { return stop }); err != stop {
+	if err := layout.WalkEffects(wal.Record{Kind: kind, Payload: p}, func(layout.Effect) error { return stop }); err != stop {
 		t.Errorf("walk did not stop: %v", err)
 	}
 }

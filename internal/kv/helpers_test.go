@@ -83,20 +83,20 @@ func (c *frameBuilder) frame(kind wal.Kind, payloads ...[]byte) *wal.Frame {
 }
 
 // effects evaluates fn alone on an applied store, and neither commits nor applies.
-func effects(t testing.TB, s *Store, fn func(x *Txn) error) []byte {
+func effects(t testing.TB, s *Store, fn func(x *Txn) error) (wal.Kind, []byte) {
 	t.Helper()
 	x := s.NewEvaluator().Begin(t0)
 	defer x.Abort()
 	if err := fn(x); err != nil {
 		t.Fatal(err)
 	}
-	return slices.Clone(x.Effects())
+	return x.RecordKind(), x.Effects()
 }
 
 // write evaluates fn, and applies it as a frame of its own.
 func write(t testing.TB, s *Store, c *frameBuilder, fn func(x *Txn) error) {
 	t.Helper()
-	if err := s.Apply([]*wal.Frame{c.frame(wal.KindEffects, effects(t, s, fn))}); err != nil {
+	if err := s.Apply([]*wal.Frame{c.frame(effects(t, s, fn))}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -220,7 +220,8 @@ func TestReclaimDeletedCollection(t *testing.T) {
 	}
 	for id, want := range map[ID]int{ids[0] - 1: maxSweepPointDeletes + 1, ids[0]: 0} {
 		bytes, err := engineOf(s).db.EstimateDiskUsage(layout.AppendRowKey(nil, id, nil), layout.AppendRowKey(nil, id+1, nil))
-		if err != nil || (bytes > 0) != (want > 0) {
+		// The estimate includes one block of the rows around the range.
+		if err != nil || (bytes > uint64(2*len(noise))) != (want > 0) {
 			t.Errorf("collection %d: %d bytes, %v", id, bytes, err)
 		}
 		v := s.View(t0)

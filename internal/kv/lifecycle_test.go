@@ -73,13 +73,13 @@ func TestDrainBufferOnFullDisk(t *testing.T) {
 		}
 		early := s.View(t0) // simulates a client that reads continuously
 		c := &frameBuilder{t: t}
-		payload := effects(t, s, setKeys(20, 100))
+		kind, payload := effects(t, s, setKeys(20, 100))
 		full.Store(true)
 		var all sync.WaitGroup
 		var ended atomic.Int32
 		all.Go(func() {
 			defer ended.Add(1)
-			for s.Apply([]*wal.Frame{c.frame(wal.KindEffects, payload)}) == nil {
+			for s.Apply([]*wal.Frame{c.frame(kind, payload)}) == nil {
 				time.Sleep(2 * time.Millisecond) // so that each snapshot has something to drain
 			}
 		})

@@ -131,7 +131,7 @@ func TestDigestCancelledAndLimited(t *testing.T) {
 		t.Fatalf("limited digest: %v", err)
 	}
 	a, err := sn.Digest(context.Background(), 1<<40)
-	if want := digest(t, s); err != nil || a != want || a.Rows != 301 {
+	if want := digest(t, s); err != nil || a != want || a.Rows != 302 {
 		t.Fatalf("digest %+v, %v, want %+v", a, err, want)
 	}
 }

@@ -60,7 +60,7 @@ func TestRaiseOfOlderState(t *testing.T) {
 func TestLaterVersionIsRefused(t *testing.T) {
 	x := newUploadFixture(t).q.Begin(t0)
 	defer x.Abort()
-	if err := x.setRaw([]byte(layout.VersionRow), []byte{LatestVersion + 1}); err != nil {
+	if err := x.RaiseFormatTo(LatestVersion + 1); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := layout.Parse(x.RecordKind(), x.Effects()); !errors.Is(err, ErrVersion) {

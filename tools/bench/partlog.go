@@ -100,7 +100,7 @@ func (b *builder) chunk(n int) (last wal.LSN, err error) {
 			t.Abort()
 			return 0, err
 		}
-		if last, err = b.writer.Append(wal.KindEffects, t.Effects()); err != nil {
+		if last, err = b.writer.Append(t.RecordKind(), t.Effects()); err != nil {
 			t.Abort()
 			return 0, err
 		}

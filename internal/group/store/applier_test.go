@@ -51,7 +51,7 @@ func TestApplierAfterTruncation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = w.Append(wal.KindEffects, x.Effects())
+		_, err = w.Append(x.RecordKind(), x.Effects())
 		if err = errors.Join(err, w.Close()); err != nil {
 			t.Fatal(err)
 		}

@@ -30,7 +30,7 @@ func TestApplyDelayWithFastClock(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if _, err := w.Append(wal.KindEffects, x.Effects()); err != nil {
+			if _, err := w.Append(x.RecordKind(), x.Effects()); err != nil {
 				t.Fatal(err)
 			}
 			if err := w.Close(); err != nil {

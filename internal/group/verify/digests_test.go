@@ -63,7 +63,7 @@ func TestDigestsCancel(t *testing.T) {
 		if err := x.Set(bytes.Repeat([]byte("k"), 10_000), nil, 0); err != nil {
 			t.Fatal(err)
 		}
-		f, err := wal.EncodeFrame(wal.Position{}, wal.FrameOptions{Epoch: 1, Codec: wal.CodecNone, Time: time.Now()}, []wal.Record{{Kind: wal.KindEffects, Payload: x.Effects()}})
+		f, err := wal.EncodeFrame(wal.Position{}, wal.FrameOptions{Epoch: 1, Codec: wal.CodecNone, Time: time.Now()}, []wal.Record{{Kind: x.RecordKind(), Payload: x.Effects()}})
 		if err == nil {
 			err = st.Apply([]*wal.Frame{f})
 		}
