@@ -66,7 +66,7 @@ func TestConditionNeverHandsBack(t *testing.T) {
 		}
 	}
 	full := Condition{Full: true}
-	if full.reasonToHandOver(Condition{}) == "" || full.reasonToHandOver(Beat{Voter: true}.Condition()) != "" {
+	if full.reasonToHandOver(Condition{}) == "" || full.reasonToHandOver(Condition{LowSpace: true}) != "" {
 		t.Error("a full active must hand over to a standby that is known to have space, and to no other")
 	}
 }

@@ -16,7 +16,8 @@ func stableDetector(node string, change func(*Beat)) *Detector {
 	d.Step(Clock{Now: 10 * tenth})
 	var self Self
 	for name, role := range map[string]Role{"a": RoleActive, "b": RoleStandby, "w": RoleWitness} {
-		b := Beat{Node: name, Role: role, Epoch: 2, Holder: "a", Voter: true, Position: wal.Position{LSN: 7}, End: 7}
+		b := Beat{Node: name, Role: role, Epoch: 2, Holder: "a", Position: wal.Position{LSN: 7}, End: 7}
+		b.SetCondition(Condition{})
 		if change(&b); name == node {
 			self.Beat = b
 		} else {

@@ -148,6 +148,15 @@ func parseBeat(t *testing.T, td *datadriven.TestData, node string) Beat {
 		td.ScanArgs(t, "hold", &b.Paused.Reason)
 	}
 	b.Epoch, b.Position, b.End = wal.Epoch(epoch), wal.Position{Epoch: wal.Epoch(epoch), LSN: wal.LSN(lsn)}, wal.LSN(lsn)
+	return withCondition(b)
+}
+
+// withCondition returns b with the condition that its other fields describe.
+func withCondition(b Beat) Beat {
+	b.SetCondition(Condition{
+		Blank: b.Blank, Incomplete: !b.Voter, Held: b.Held, Lagged: b.Lagged, Full: b.Full,
+		Unfit: b.Unfit, Sick: b.Sick,
+	})
 	return b
 }
 

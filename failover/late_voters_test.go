@@ -73,7 +73,7 @@ func TestVoteCountsWithinLease(t *testing.T) {
 			}
 		}
 		witness := BeatHeard{Beat: Beat{Node: "w", Role: RoleWitness, Epoch: 3, Holder: "a"}}
-		step(SelfChanged{Self: Self{Beat: Beat{Node: "b", Role: RoleStandby, Epoch: 3, Holder: "a", Voter: true}}})
+		step(SelfChanged{Self: Self{Beat: withCondition(Beat{Node: "b", Role: RoleStandby, Epoch: 3, Holder: "a", Voter: true})}})
 		step(BeatHeard{Beat: Beat{Node: "a", Role: RoleActive, Epoch: 3, Holder: "a"}})
 		step(witness)
 		step(LinkLost{Node: "a"})

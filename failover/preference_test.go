@@ -26,14 +26,14 @@ func TestFailsBackTo(t *testing.T) {
 		standby    Beat
 		want       bool
 	}{
-		"without a record":             {nil, "a", Beat{Node: "a"}, true},
-		"recorded":                     {m, "a", Beat{Node: "b", Members: m}, true},
-		"overridden":                   {m, "a", Beat{Node: "a", Members: m}, false},
-		"the setting has changed":      {m, "c", Beat{Node: "c", Members: m}, true},
-		"it prefers another node":      {m, "c", Beat{Node: "c", Members: m, Prefers: "a"}, false},
-		"an older release":             {m, "a", Beat{Node: "b", Members: &Members{}}, false},
-		"an older release, configured": {&Members{}, "a", Beat{Node: "a"}, true},
-		"while a node is seeded":       {&joining, "a", Beat{Node: "b", Members: m}, false},
+		"without a record":        {nil, "a", Beat{Node: "a"}, true},
+		"recorded":                {m, "a", Beat{Node: "b", Members: m}, true},
+		"overridden":              {m, "a", Beat{Node: "a", Members: m}, false},
+		"the setting has changed": {m, "c", Beat{Node: "c", Members: m}, true},
+		"it prefers another node": {m, "c", Beat{Node: "c", Members: m, Prefers: "a"}, false},
+		"it lacks the record":     {m, "a", Beat{Node: "b", Members: &Members{}}, false},
+		"only configured":         {&Members{}, "a", Beat{Node: "a"}, true},
+		"while a node is seeded":  {&joining, "a", Beat{Node: "b", Members: m}, false},
 	} {
 		if got := tc.active.failsBackTo(tc.standby, tc.configured); got != tc.want {
 			t.Errorf("%s: got %t", name, got)

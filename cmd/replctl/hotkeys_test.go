@@ -44,8 +44,9 @@ func TestHotKeysExplainMissingCounts(t *testing.T) {
 	c := admin.NewClientOver("a", handlerTransport{api})
 	req := admin.HotKeysRequest{Duration: time.Second, Top: 1}
 	_, err := countKeys(t.Context(), c, req)
-	if err == nil || !strings.Contains(err.Error(), "upgrade it") {
-		t.Errorf("on an older node: %v", err)
+	var printed strings.Builder
+	if (&app{err: &printed}).reportError(err); !strings.Contains(printed.String(), "upgrade it") {
+		t.Errorf("on an older node: %s", &printed)
 	}
 	op := admin.HotKeys
 	op.RunsOn = admin.ReceivingNode

@@ -22,9 +22,6 @@ func TestRefusalListsChanges(t *testing.T) {
 func TestRefusalSuggestsDataLossOnlyIfThatHelps(t *testing.T) {
 	unproven := admin.Refusal{Reason: "unproven", Fact: "a is needed", Remedy: "start a", Overridable: true}
 	held := admin.Refusal{Reason: "held", Fact: "b is held", Remedy: "release b"}
-	older := func(reasons ...string) admin.PromoteResult {
-		return admin.PromoteResult{Reasons: reasons, Missing: []string{"a"}}
-	}
 	for _, x := range []struct {
 		verb     string
 		out      admin.PromoteResult
@@ -34,8 +31,6 @@ func TestRefusalSuggestsDataLossOnlyIfThatHelps(t *testing.T) {
 		{"promote", admin.PromoteResult{Refusals: []admin.Refusal{unproven, unproven}}, "What to do:\n  - start a\n  - to see", true},
 		{"promote", admin.PromoteResult{Refusals: []admin.Refusal{held, unproven}}, "What to do:\n  - release b\n  - start a\n", false},
 		{"switchover", admin.PromoteResult{Refusals: []admin.Refusal{unproven}}, "What to do:\n  - start a\n", false},
-		{"promote", older("needed for epoch 1"), "What to do:\n  - start or reconnect", true},
-		{"promote", older("promote with a lower --sync", "needed for epoch 1"), "a lower --sync", false},
 	} {
 		var out strings.Builder
 		printRefusal(&out, x.verb, x.out, errors.New("refused"))

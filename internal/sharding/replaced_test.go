@@ -174,18 +174,16 @@ func TestRestoreThatLoses(t *testing.T) {
 	}
 }
 
-// R25: a standby of release 0.3.0 redirects reads after READONLY, and one that is cut off from the
-// active cannot answer them.
+// R25: a standby that is cut off from the active cannot answer reads after READONLY.
 func TestListedReplicasAnswer(t *testing.T) {
 	d := NewDirectory(twoGroupOptions("b"))
-	d.mu.polled[Endpoint{"c", "c"}] = pollResult{Version: 1}
 	r := historyReport("H", 2, "a", "b", "c")
 	for i := range r.Members {
 		r.Members[i].Client, r.Members[i].Online = r.Members[i].Node+":6379", true
 	}
 	receiveReport(d, r)
 	replicas := d.Map().Group("g1").Replicas
-	if len(replicas) != 2 || replicas[0].Health != slots.Online || replicas[1].Health != slots.Loading {
+	if len(replicas) != 2 || replicas[0].Health != slots.Online || replicas[1].Health != slots.Online {
 		t.Errorf("replicas: %+v", replicas)
 	}
 

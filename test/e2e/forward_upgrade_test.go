@@ -18,7 +18,7 @@ import (
 	"repld/test/support/cluster/harness"
 )
 
-// A cluster of the last release is upgraded and downgraded node by node with that release's replctl.
+// A cluster of the last release is upgraded and downgraded node by node with its own replctl.
 // Meanwhile, clients write and publish through its agent, and write through old and new standbys.
 // They see no error, each write is executed once and in order (R21), and each message arrives.
 func TestUpgradeAndDowngradeUnderLoad(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 	"repld/test/support/cluster"
 )
 
-// R21: below state version 6, an active of 0.9.0 saves no replies to reads. If its answer to a mixed
-// pipeline is lost, an upgraded standby gives each write its true reply. It does not repeat a read
-// that would then see a later write.
+// R21: below state version 6, an active of 0.9.0 saves no replies to reads. If its answer to a
+// mixed pipeline is lost, an upgraded standby gives each write its true reply. It does not repeat a
+// read that would then see a later write.
 func TestLostAnswerOfUnfinalizedActive(t *testing.T) {
 	t.Parallel()
 	for name, lose := range map[string]func(a, b, c *cluster.Node){
@@ -42,7 +42,8 @@ func TestLostAnswerOfUnfinalizedActive(t *testing.T) {
 		c.Pause() // so the writes cannot commit yet
 		replies := make(chan []redis.Cmder, 1)
 		go func() {
-			all, _ := b.Redis().Pipelined(t.Context(), func(p redis.Pipeliner) error { // checked below
+			// Each command has its own error.
+			all, _ := b.Redis().Pipelined(t.Context(), func(p redis.Pipeliner) error {
 				for _, command := range []string{"GET", "INCR", "GET", "INCR", "GET"} {
 					p.Do(t.Context(), command, "n")
 				}

@@ -34,7 +34,6 @@ func TestLoadHistory(t *testing.T) {
 		{"first point", []admin.NodeStatus{node("a", a, 1000, 100), node("b", s, 0, 0)}, nil},
 		{"both nodes", []admin.NodeStatus{node("a", a, 1500, 300), node("b", s, 100, 300)}, &admin.LoadRates{Commands: 50, Records: 20}},
 		{"reset, restart", []admin.NodeStatus{node("a", a, 7, 400), restarted}, &admin.LoadRates{Records: 10}},
-		{"older active", []admin.NodeStatus{{Node: "a", Role: a}, restarted}, nil},
 		{"no answer", []admin.NodeStatus{{Node: "a", Error: "down"}, {Node: "b", Error: "down"}}, nil},
 		{"answers again", []admin.NodeStatus{node("a", a, 1e6, 1e6)}, nil},
 		{"a standby returns", []admin.NodeStatus{node("b", s, 0, 0)}, nil},

@@ -47,7 +47,6 @@ func TestPeerPositions(t *testing.T) {
 		s.Observe(beatOf("1", 2, 20))
 		s.Observe(beatOf("1", 2, 10))
 		s.Observe(beatOf("1", 1, 30))
-		s.Observe(beatOf("", 9, 90)) // a version that sends no incarnation
 		expect("heard", s, "1", 2, 20)
 		time.Sleep(seenSaveInterval + time.Millisecond) // simulated
 		cut := disk.Crash(disk.Clock().Now(), faultfs.Nothing())

@@ -14,9 +14,9 @@ func TestPlan(t *testing.T) {
 		{"a b c", "a", "d", "[add switchover remove delete]"},
 		{"a b c", "b", "d", "[add remove delete]"},
 		{"a b c d:left", "b", "d", "[add remove delete]"},
-		{"a b c d:joining", "b", "d", "[add remove delete]"},
-		{"a b c d", "a", "d", "[switchover remove delete]"},
-		{"a:leaving b c d", "d", "d", "[remove delete]"},
+		{"a b c d:joining:a", "b", "d", "[add remove delete]"},
+		{"a b c d::a", "a", "d", "[switchover remove delete]"},
+		{"a:leaving b c d::a", "d", "d", "[remove delete]"},
 		{"a:left b c d:joining", "b", "d", "[add delete]"},
 		{"a:left b c d", "d", "d", "[delete]"},
 		{"a b d", "a", "d", "d is already a member"},
@@ -28,7 +28,10 @@ func TestPlan(t *testing.T) {
 		g := admin.GroupPlacement{Group: "g1", Active: x.active, Open: x.active != "", Size: 3}
 		for member := range strings.FieldsSeq(x.members) {
 			name, stage, _ := strings.Cut(member, ":")
-			g.Members = append(g.Members, admin.GroupMember{Node: name, Stage: cmp.Or(stage, admin.StageMember), Online: true})
+			stage, replaces, _ := strings.Cut(stage, ":")
+			g.Members = append(g.Members, admin.GroupMember{
+				Node: name, Stage: cmp.Or(stage, admin.StageMember), Online: true, Replaces: replaces,
+			})
 		}
 		p, err := Request{Group: "g1", From: "a", To: x.to}.plan(admin.Placement{
 			Groups: []admin.GroupPlacement{g, {Group: "g2"}},
@@ -45,6 +48,7 @@ func TestMoveBelowConfiguredSize(t *testing.T) {
 	for _, name := range []string{"a", "b", "d"} {
 		g.Members = append(g.Members, admin.GroupMember{Node: name, Stage: admin.StageMember, Online: true})
 	}
+	g.Members[2].Replaces = "a"
 	p, err := Request{Group: "g1", From: "a", To: "d", addsTarget: true}.plan(admin.Placement{
 		Groups: []admin.GroupPlacement{g, {Group: "g2"}},
 		Nodes:  []admin.PlacementNode{{Node: "d", Online: true}},
@@ -54,7 +58,7 @@ func TestMoveBelowConfiguredSize(t *testing.T) {
 	}
 }
 
-// If the active records moves, that record decides whether a member is the target of this one.
+// The active's record decides whether a member is the target of this one.
 func TestRecordedMove(t *testing.T) {
 	for _, x := range []struct{ members, want string }{
 		{"a b c", "[add remove delete]"},

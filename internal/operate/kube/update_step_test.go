@@ -37,7 +37,7 @@ func testPods(words string, now time.Time) (pods []nodePod) {
 }
 
 func TestNextStep(t *testing.T) {
-	answers := map[byte]error{'y': nil, 'n': errors.New("no quorum"), '-': errNotFound}
+	answers := map[byte]error{'y': nil, 'n': errors.New("no quorum")}
 	for _, x := range []struct{ name, pods, answers, want string }{
 		{"nothing to do", ". . .", "yyy", ""},
 		{"updated, but not ready yet", ". u .", "yyy", "p1 is not ready"},
@@ -53,10 +53,6 @@ func TestNextStep(t *testing.T) {
 		{"it may be running again", "o oc o", "nnn", "p1 may not stop: no quorum"},
 		{"the others decide for a pod that is cut off", "o ou o", "nny", "evict p1"},
 		{"two are not ready", "ou ou o", "yyy", "p0 is not ready"},
-		{"the first pod of 0.3.0", "o o o", "---", "evict p0"},
-		{"an updated pod decides for 0.3.0", ". o o", "n--", "p1 may not stop: no quorum"},
-		{"an updated pod allows it", ". o o", "y--", "evict p1"},
-		{"nobody can check an unready pod", "o ou o", "---", "p1 may not stop: it is not ready"},
 	} {
 		now := time.Now()
 		s := nextStep(testPods(x.pods, now), now, func(asked nodePod, _ string) error { return answers[x.answers[asked.name()[1]-'0']] })

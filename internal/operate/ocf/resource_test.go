@@ -22,7 +22,7 @@ func TestWorstGroupSetsTheState(t *testing.T) {
 		"lagged":  {fit, node{Mode: "lagged", Blank: true, Eligibility: blank}, Unpromoted, scoreNever},
 		"new":     {fit, node{Blank: true, Eligibility: blank}, Unpromoted, scoreLastResort},
 		"emptied": {fit, node{Blank: true, Epoch: 3, Eligibility: blank}, Unpromoted, scoreNever},
-		"older":   {fit, node{}, Unpromoted, scoreLastResort},
+		"unknown": {fit, node{}, Unpromoted, scoreNever},
 		"added":   {active, node{Blank: true, Eligibility: blank}, Promoted, scoreActive},
 		"held":    {fit, node{Hold: new(admin.ReplayHold)}, Unpromoted, scoreNever},
 		"full": {

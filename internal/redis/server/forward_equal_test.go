@@ -57,6 +57,22 @@ func TestForwardedXReadKeepsItsPosition(t *testing.T) {
 	expect(t, []string{reader.reply()}, `[["s" [["2-0" ["n" "new"]]]]]`)
 }
 
+// If the active does not tell what "$" stands for, the reader must reconnect.
+func TestForwardedXReadWithoutItsPosition(t *testing.T) {
+	f, _, path := standby(t, time.Minute)
+	first := newFake(t)
+	active, _ := startServer(t, Options{Backend: first})
+	active.mu.Lock() // sessions are registered under this lock
+	active.shared.Table.ByName["repld.lastids"].Arity = 100
+	active.mu.Unlock()
+	f.set(false, linksTo(t, active))
+	reader := dial(t, path)
+	reader.send("XREAD BLOCK 0 STREAMS s $\r\n")
+	first.awaitBlocked(1)
+	_ = active.Close()
+	reader.expectClosed()
+}
+
 func TestUnblockForwardedCommand(t *testing.T) {
 	path, active := forwardedTo(t)
 	worker, p := dial(t, path), dial(t, path)

@@ -119,7 +119,8 @@ func linksTo(t *testing.T, s *Server) (open func() (net.Conn, error)) {
 // linkOver opens the only link of a stream, which ends when the link has been served.
 func linkOver(near, far net.Conn, running *sync.WaitGroup, serve func(*forward.Channel)) (net.Conn, error) {
 	running.Go(func() {
-		_ = forward.ServeMux(far, forward.MuxOptions{}, func(c *forward.Channel) { // the client notices
+		// The client notices any error.
+		_ = forward.ServeMux(far, forward.MuxOptions{}, func(c *forward.Channel) {
 			serve(c)
 			c.Flush()
 			_ = far.Close()

@@ -122,8 +122,8 @@ func lastIDArgs(e *batchEntry) (keys []string, ids []int) {
 }
 
 // resolveLastIDs replaces each "$" in a blocking XREAD with the last ID of its stream, so that the
-// command means the same at any later active. After an error reply, they stay as they are, and the
-// command gets that error too. It fails only if l has failed.
+// command means the same at any later active. After an error reply, they stay as they are. It
+// fails only if l has failed.
 func (f *forwarder) resolveLastIDs(ctx context.Context, l *forward.Link) error {
 	s := f.s
 	e := s.batch.peek()

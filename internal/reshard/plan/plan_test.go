@@ -92,7 +92,6 @@ func TestDifferences(t *testing.T) {
 		{func(g *group) { g.SizeLimit = gib }, "not set in old, and 1.0 GiB", false},
 		{func(g *group) { g.Service.Archives = false }, "new has none", false},
 		{func(g *group) { g.Service.Down = []string{"w"} }, "node w of new is down", false},
-		{func(g *group) { g.Service = nil }, "not compared", false},
 		{func(g *group) { *g = group{Problem: "timeout"} }, "does not answer", true},
 		{func(g *group) { g.Logins.File = []string{"app", "moved"} }, "of new hides", false},
 		{func(g *group) { g.Evicts = true }, "new evicts", true},

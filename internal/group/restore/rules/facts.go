@@ -36,7 +36,7 @@ type Answer struct {
 	// Members are those that the group last had, as far as it remembers.
 	Members []admin.GroupMember `json:"members,omitempty"`
 
-	// Scanned is always set, because release 0.9.0 otherwise ignores the following fields.
+	// Scanned is false in an answer of release 0.5.0, which also lacks the following fields.
 	Scanned    bool       `json:"scanned,omitempty"`
 	Committed  wal.LSN    `json:"committed,omitempty"` // of the open group
 	Membership Membership `json:"membership,omitzero"` // unless the group is a shard
