@@ -22,10 +22,9 @@ func TestTakeOverComparesService(t *testing.T) {
 			"a lacks these settings of b: client port; " +
 				"a and b differ in these settings: password, users",
 		},
-		{&Service{ReplicatedUsers: true}, &Service{}, ""}, // during an upgrade
-		{&Service{ReplicatedUsers: true, StoresUsers: true}, &Service{ReplicatedUsers: true}, ""},
-		{&Service{ReplicatedUsers: true, StoresUsers: true}, &Service{}, "b lacks these settings of a: replicated users"},
-		{&Service{StoresUsers: true}, &Service{ReplicatedUsers: true}, "a lacks these settings of b: replicated users"},
+		{&Service{ReplicatedUsers: true}, &Service{ReplicatedUsers: true}, ""},
+		{&Service{ReplicatedUsers: true}, &Service{}, "b lacks these settings of a: replicated users"},
+		{&Service{}, &Service{ReplicatedUsers: true}, "a lacks these settings of b: replicated users"},
 		{&Service{}, &Service{Port: true}, "a lacks these settings of b: client port"},
 	} {
 		p := pair()

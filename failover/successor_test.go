@@ -85,7 +85,7 @@ func TestAllChooseOneSuccessor(t *testing.T) {
 		beatOf := func(n string) Beat {
 			b := beats[n]
 			b.Node, b.Role, b.Voter = n, RoleStandby, true
-			return b
+			return withCondition(b)
 		}
 		for node, other := range map[string]string{"b": "c", "c": "b"} {
 			d := NewDetector(DetectorOptions{Node: node, Nodes: p.Nodes, Suspect: 5, Stagger: 1, PreferZone: "main"})

@@ -108,6 +108,7 @@ func runElection(p TakeoverInput) (active string) {
 		s := p.Stands[a.Node]
 		b := Beat{Node: a.Node, Role: a.Role, Epoch: 3, Holder: "a", Position: a.Position, Voter: a.Voter, Blank: a.Blank, Held: a.Held, Lagged: s.Lagged, Full: s.Full,
 			Unfit: cmp.Or(s.Unfit, a.Stateless), Paused: Maintenance{On: s.Paused}, Members: p.Members}
+		b = withCondition(b)
 		d := NewDetector(DetectorOptions{Node: a.Node, Nodes: p.Nodes, Witnesses: p.Witnesses, Automatic: s.Automatic, Interval: interval, Suspect: 5 * interval, Lease: 5 * interval,
 			Startup: 10 * interval, Stagger: 3 * interval})
 		d.Step(SelfChanged{Self: Self{Beat: b, Away: p.Away}})
