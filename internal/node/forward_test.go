@@ -43,7 +43,7 @@ func testForwardedCommandsLeaveASilentActive(t *testing.T) {
 	}
 	if from.Node != c.nodes[next].Node {
 		until(t, func() error {
-			l, _, err := from.forwarder.Open(t.Context())
+			l, err := from.forwarder.Open(t.Context())
 			if err != nil {
 				return err
 			}
