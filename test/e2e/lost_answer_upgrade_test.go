@@ -13,7 +13,6 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/internal/operate/admin"
-	"repld/replicate"
 	"repld/test/support/cluster"
 )
 
@@ -113,8 +112,8 @@ func startUnfinalized(t *testing.T) (a, b, c *cluster.Node) {
 func awaitDisconnected(t *testing.T, n *cluster.Node, peer string) {
 	cluster.Until(t, waitLong, func() error {
 		status, err := n.Status()
-		isPeer := func(p replicate.PeerStatus) bool { return p.Name == peer && p.Connected }
-		if err == nil && slices.ContainsFunc(status.Peers, isPeer) {
+		isPeer := func(s admin.Standby) bool { return s.Node == peer && s.State != "down" }
+		if err == nil && slices.ContainsFunc(status.Standbys, isPeer) {
 			err = fmt.Errorf("%s is still connected to %s", n.Name, peer)
 		}
 		return err
