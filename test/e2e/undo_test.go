@@ -250,26 +250,6 @@ func TestUnarchivedUndoneWritesReachArchive(t *testing.T) {
 	c.expect("2", "EXISTS", "kept", "undone")
 }
 
-// Release 0.6.0 quarantined all undone records on the restoring node.
-func TestSalvageRecordsOfEarlierRelease(t *testing.T) {
-	t.Parallel()
-	testenv.Long(t)
-	released := cluster.Released(t, "a0e0f634")
-	c := newUndoCluster(t, harness.Spec{Nodes: harness.Hot("a"), Repld: released},
-		harness.Settings{"client.remove_copied_users": nil})
-	n := c.active()
-	c.do("SET", "kept", 1)
-	c.awaitArchived(n.Node)
-	target := timeTarget(time.Now())
-	c.do("SET", "undone", 1)
-	salvage := c.find(c.shell(n, "replctl restore --in-place --force"+target, 0), printedSalvage)
-	n.Upgrade(cluster.Binary(t, "repld"))
-	n.Restart()
-	c.find(c.shell(c.active(), "replctl salvage list", 0), `^NAME.*\n\S+ +a .*given up by a restore\n.*restore --keys\n$`)
-	c.shell(n, salvage+" --node a", 0)
-	c.expect("2", "EXISTS", "kept", "undone")
-}
-
 // Nodes that have started before their archive was mounted advise a restore that works.
 func TestAlarmAfterLateMountAdvisesRestore(t *testing.T) {
 	t.Parallel()

@@ -18,6 +18,11 @@
 // c37610b/ holds a whole cluster that this release wrote: all types, two groups, an added member
 // and an archive. TestGoldenCluster in test/e2e opens it.
 //
+// c37610b-keys/ holds two nodes of that release, with large and with damaged keys, for test/swarm.
+//
+// killed/ holds a cluster of 0.9.0 at state version 2, with a lagged standby, as a kill has left
+// it, for TestGoldenKilled.
+//
 // state3/ to state5/ hold a node and its archive with the rows of that state version, for
 // TestGoldenStates.
 //

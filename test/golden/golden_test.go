@@ -24,6 +24,7 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
 	"repld/internal/node"
 	"repld/internal/restore/builder"
 	"repld/snapshot"
@@ -201,29 +202,27 @@ func TestNode(t *testing.T) {
 		}
 	})
 	checkRaise(t, group, want.Log.LSN)
+	_, err = kv.VerifyDir(t.Context(), vfs.Default, filepath.Join(group, "state"), nil)
+	must(t, err)
 }
 
 // checkRaise checks that the first write after an LSN raises the state version and changes no key.
 func checkRaise(t *testing.T, group string, after wal.LSN) {
 	t.Helper()
-	identity := wal.Identity{Cluster: "golden", Group: "default"}
-	log, _, err := wal.Open(wal.Options{FS: vfs.Default, Dir: filepath.Join(group, "wal"), Identity: identity})
-	must(t, err)
-	defer log.Close()
 	var writes []keychange.Record
-	for lsn := after + 1; len(writes) == 0; {
-		f, err := log.FrameAt(lsn)
+	collect := func(r wal.Record) error {
+		if r.LSN <= after || !r.Kind.Effects() {
+			return nil
+		}
+		changes, err := keychange.Decode(r)
 		must(t, err)
-		must(t, f.Each(func(r wal.Record) error {
-			if !r.Kind.Effects() {
-				return nil
-			}
-			changes, err := keychange.Decode(r)
-			writes = append(writes, changes)
-			return err
-		}))
-		lsn = f.Last() + 1
+		changes.Origin, err = layout.ReadOrigin(r)
+		writes = append(writes, changes)
+		return err
 	}
+	o := wal.VerifyOptions{OnFrame: func(f *wal.Frame) error { return f.Each(collect) }}
+	_, err := wal.Verify(vfs.Default, filepath.Join(group, "wal"), o)
+	must(t, err)
 	if first := writes[0]; first.Origin.Version != kv.MinWriteVersion || len(first.Keys) > 0 {
 		t.Errorf("the first write raises to version %d, and changes %d keys", first.Origin.Version, len(first.Keys))
 	}
@@ -248,10 +247,20 @@ func TestArchive(t *testing.T) {
 	if err != nil || rep.Backups != 1 || rep.To != want.Log {
 		t.Fatalf("%+v, %v; want %+v", rep, err, want)
 	}
-	r, err := builder.Run(t.Context(), builder.Options{Archive: ar, Of: "golden", Dir: filepath.Join(t.TempDir(), "restored"), Cluster: "restored", Node: "a"})
+	restored := filepath.Join(t.TempDir(), "restored")
+	r, err := builder.Run(t.Context(), builder.Options{Archive: ar, Of: "golden", Dir: restored, Cluster: "restored", Node: "a"})
 	if err != nil || r.Digest.Hash != want.Digest || r.Backup != want.Backup {
 		t.Fatalf("%+v, %v; want %+v", r, err, want)
 	}
+	o := options(restored)
+	o.Cluster = "restored"
+	runWith(t, o, func(ask func(string) string) {
+		if got := ask("RPUSH after x") + ask("GET plain"); got != ":1value" {
+			t.Errorf("the restored node answers %s", got)
+		}
+	})
+	_, err = kv.VerifyDir(t.Context(), vfs.Default, filepath.Join(restored, "groups/default/state"), nil)
+	must(t, err)
 }
 
 // patch changes a file.

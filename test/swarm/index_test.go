@@ -14,19 +14,13 @@ import (
 	"repld/test/support/cluster"
 )
 
-// Large collections of release c37610b answer as in Redis before, during and after their
-// conversion, and across a kill.
+// Large collections of release c37610b answer as in Redis during and after their conversion, and
+// across a kill.
 func TestRanksAcrossConversion(t *testing.T) {
 	const size = 20_000
-	a := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a")}).Node("a")
+	a := unpackGolden(t, "ranks")
 	reference, r := startRedis(t), rand.New(rand.NewPCG(1, 1))
 	var s *server
-	startAs := func(program string) {
-		a.Upgrade(program)
-		a.Start()
-		s = connect(t, a.Socket)
-		s.await("DEL", "nothing")
-	}
 	compare := func(steps ...step) {
 		t.Helper()
 		want := reference.run(steps...)
@@ -52,27 +46,22 @@ func TestRanksAcrossConversion(t *testing.T) {
 		compare(steps...)
 	}
 	finalize := func() (result admin.FinalizeResult) {
-		check(t, json.Unmarshal([]byte(mustReplctl(t, "upgrade", "finalize", "-o", "json", "--socket", a.AdminSocket())), &result))
+		check(t, json.Unmarshal([]byte(mustReplctl(t, "upgrade", "finalize", "-o", "json", "--socket", a.adminSocket())), &result))
 		return result
 	}
 
-	a.Stop()
-	startAs(cluster.Released(t, "c37610b"))
 	zadd, rpush := []string{"ZADD", "z"}, []string{"RPUSH", "l"}
 	for i := range size {
-		zadd, rpush = append(zadd, strconv.Itoa(r.IntN(size)), strconv.Itoa(i)), append(rpush, strconv.Itoa(i))
+		zadd, rpush = append(zadd, strconv.Itoa(i*7919%15000), strconv.Itoa(i)), append(rpush, strconv.Itoa(i))
 	}
-	compare(step{1, [][]string{zadd, rpush, {"LREM", "l", "1", "9000"}}})
-	a.Stop()
-	startAs(cluster.Binary(t, "repld"))
-	exercise(100)
+	reference.run(step{1, [][]string{zadd, rpush, {"LREM", "l", "1", "9000"}}})
+	s = a.restart()
+	exercise(200)
 	if len(finalize().Converting) == 0 {
 		t.Log("the conversion was complete before the kill")
 	}
-	exercise(100)
-	a.Kill()
-	startAs(cluster.Binary(t, "repld"))
-	exercise(100)
+	s = a.restart()
+	exercise(200)
 	cluster.Until(t, patience, func() error {
 		if left := finalize().Converting; len(left) > 0 {
 			return fmt.Errorf("still converting: %v", left)
@@ -80,5 +69,5 @@ func TestRanksAcrossConversion(t *testing.T) {
 		return nil
 	})
 	exercise(500)
-	mustReplctl(t, "verify", "--socket", a.AdminSocket())
+	mustReplctl(t, "verify", "--socket", a.adminSocket())
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"repld/test/support/cluster"
+	"repld/test/support/proc"
 	"repld/test/support/proc/proctest"
 	"repld/test/support/testenv"
 )
@@ -45,6 +46,37 @@ func startRedis(t *testing.T, args ...string) *server {
 	s.await("PING")
 	return s
 }
+
+// goldenNode is a node of test/golden/c37610b-keys, run by this version.
+type goldenNode struct {
+	t       *testing.T
+	dir     string
+	process *proc.Process
+}
+
+func unpackGolden(t *testing.T, name string) *goldenNode {
+	n := &goldenNode{t: t, dir: shortDir(t)}
+	archive := "../golden/c37610b-keys/" + name + ".tar.gz"
+	if out, err := exec.Command("tar", "-xzf", archive, "--no-same-owner", "-C", n.dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return n
+}
+
+// restart kills the node if it runs, starts it, and returns once it accepts writes.
+func (n *goldenNode) restart() *server {
+	if n.process != nil {
+		n.process.Kill()
+	}
+	cmd := exec.Command(cluster.Binary(n.t, "repld"), "--config", "a.yml")
+	cmd.Dir = n.dir
+	n.process = proctest.Start(n.t, cmd)
+	s := connect(n.t, filepath.Join(n.dir, "a", "client.sock"))
+	s.await("DEL", "nothing")
+	return s
+}
+
+func (n *goldenNode) adminSocket() string { return filepath.Join(n.dir, "a", "admin.sock") }
 
 // startSingle starts the only node of the cluster "copy" on dir/data, with the file dir/repld.yml.
 func startSingle(t *testing.T, dir, settings string) *server {
