@@ -219,7 +219,7 @@ func TestRejectedData(t *testing.T) {
 		for i := range 1500 {
 			w.WriteElement(fmt.Append(nil, i))
 		}
-		w.WriteElement(make([]byte, 70_000))
+		w.WriteElement([]byte("1499")) // a duplicate in the second part
 		w.BeginCollection(rdb.Set, []byte("duplicate"), 0, 2)
 		w.WriteElement([]byte("a"))
 		w.WriteElement([]byte("a"))

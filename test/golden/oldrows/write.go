@@ -2,6 +2,7 @@
 
 // Wrote the frames, when it was run in a checkout of commit 0925cbc1. An evaluator of that commit
 // writes the lowest state version that it can.
+
 package main
 
 import (
