@@ -225,8 +225,8 @@ func TestRejectedData(t *testing.T) {
 		w.WriteElement([]byte("a"))
 		w.String([]byte("k"), []byte("v"), 0)
 	})
-	if s := requireSent(t, "-", file, "0/k=v@0"); len(s.Rejected) != 3 {
-		t.Errorf("got %v, want three rejections", s.Rejected)
+	if s := requireSent(t, "-", file, "0/k=v@0"); len(s.Rejected) != 2 || s.Rejected[1].Count != 2 {
+		t.Errorf("got %v, want the library and both sets", s.Rejected)
 	}
 }
 
