@@ -69,6 +69,11 @@ func fakeClusters() map[string]*fakeCluster {
 	refused := promoted
 	refused.Allowed, refused.Have, refused.Missing = false, []string{"b"}, []string{"a: no answer", "c: no answer"}
 	refused.Reasons = []string{"1 of 2 members of the sync set answered, 2 are needed", "the last active, a, did not answer"}
+	for _, fact := range refused.Reasons {
+		refused.Refusals = append(refused.Refusals, admin.Refusal{
+			Fact: fact, Remedy: "start or reconnect the missing nodes, then try again", Overridable: true,
+		})
+	}
 	already := promoted
 	already.Already = true
 	verified := admin.VerifyResult{OK: true, Mark: at(2, 1210), Nodes: []admin.NodeDigest{
