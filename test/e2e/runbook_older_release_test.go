@@ -37,7 +37,7 @@ func expectRefusalOfUpgraded(active, upgraded *host) {
 	upgraded.do("systemctl stop repld")
 	upgraded.do("systemctl start repld")
 	upgraded.until("replctl status", remedy)
-	upgraded.until(clientCLI+"GET kept", remedy)
+	upgraded.until(clientCLI+"GET kept", "^MASTERDOWN")
 	// A subscriber that stayed connected would run into the timeout, whose exit code is 124.
 	upgraded.find(upgraded.expect("timeout 30 "+clientCLI+"SUBSCRIBE news", 1), "closed the connection")
 	active.mustServe()

@@ -4,20 +4,22 @@ import (
 	"bufio"
 	"net"
 	"net/http"
+	"strings"
 
 	"repld/internal/operate/admin"
 )
 
-// IsTooOld implements [replicate.MeshOptions.IsTooOld]. It looks for an operation that 0.9.0 has
-// added, because a node that is embedded in a program reports no release. The request has the wrong
-// method, so it has no effect.
+// IsTooOld implements [replicate.MeshOptions.IsTooOld]. It sends a field that 0.9.0 has added,
+// because a node that is embedded in a program reports no release. The value has the wrong type, so
+// the request has no effect. A witness decodes no such request, but one of 0.8.0 is harmless.
 func IsTooOld(open func(kind string) (net.Conn, error)) (bool, error) {
 	c, err := open(StreamHTTP)
 	if err != nil {
 		return false, err
 	}
 	defer c.Close()
-	req, err := http.NewRequest(http.MethodGet, "http://peer"+PathAdmin+admin.CheckReceipt.Path, nil)
+	body := strings.NewReader(`{"skip_lagged": 0}`)
+	req, err := http.NewRequest(http.MethodPost, "http://peer"+PathAdmin+admin.Verify.Path, body)
 	if err != nil {
 		return false, err
 	}
@@ -29,12 +31,5 @@ func IsTooOld(open func(kind string) (net.Conn, error)) (bool, error) {
 		return false, err
 	}
 	defer resp.Body.Close()
-	switch e := ReadError("", resp); e.Status {
-	case http.StatusForbidden: // only an older release denies it to a witness
-		return true, nil
-	case http.StatusNotFound:
-		// A witness serves it in neither release, and names a remedy. One of 0.8.0 is harmless.
-		return e.Remedy == "", nil
-	}
-	return false, nil
+	return strings.Contains(ReadError("", resp).Message, "unknown field"), nil
 }

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/kv/layout"
 	"repld/internal/redis/backend"
 	"repld/wal"
 )
@@ -34,8 +33,7 @@ func (b *recordCounter) Submit(ctx context.Context, fn func(backend.Sequence) er
 func TestBatchEndsWithLargeRecords(t *testing.T) {
 	direct, remote := &recordCounter{fakeBackend: newFake(t)}, &recordCounter{fakeBackend: newFake(t)}
 	_, directPath := startServer(t, Options{Backend: direct})
-	// Without saved replies, so that the active itself reports the unknown outcomes.
-	f, _, remotePath := standbyOfVersion(t, 30*time.Second, layout.PositionVersion5)
+	f, _, remotePath := standby(t, 30*time.Second)
 	f.set(false, activeNodeOf(t, Options{Backend: remote}))
 	value := strings.Repeat("v", 1<<20)
 	var lines, want, unknown []string
@@ -54,10 +52,10 @@ func TestBatchEndsWithLargeRecords(t *testing.T) {
 		if n := b.most.Load(); n < 2 || n > 6 {
 			t.Errorf("%d records of 1 MiB in one submission", n)
 		}
-		b.set(func(f *fakeBackend) { f.knobs.result = backend.ErrUnknown })
-		// The last read would be a batch of its own, and be answered.
-		if got := p.pipeline(lines[:len(unknown)-1]...); !slices.Equal(got, unknown[:len(unknown)-1]) {
-			t.Errorf("unknown: got %s", strings.Join(got, " "))
-		}
+	}
+	direct.set(func(f *fakeBackend) { f.knobs.result = backend.ErrUnknown })
+	unknown = unknown[:len(unknown)-1] // the last read would be a batch of its own, and be answered
+	if got := dial(t, directPath).pipeline(lines[:len(unknown)]...); !slices.Equal(got, unknown) {
+		t.Errorf("unknown: got %s", strings.Join(got, " "))
 	}
 }

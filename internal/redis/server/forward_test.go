@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"repld/internal/kv"
-	"repld/internal/kv/layout"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/ending"
 	"repld/internal/redis/forward"
@@ -64,16 +62,10 @@ func dialNoActive() (net.Conn, error) { return nil, errors.New("no active") }
 // standby starts a forwarding server whose Backend refuses writes.
 func standby(t *testing.T, wait time.Duration) (*fakeForwarder, *fakeBackend, string) {
 	t.Helper()
-	return standbyOfVersion(t, wait, kv.LatestVersion)
-}
-
-// standbyOfVersion is like standby, with the given state version.
-func standbyOfVersion(t *testing.T, wait time.Duration, version int) (*fakeForwarder, *fakeBackend, string) {
-	t.Helper()
 	f := &fakeForwarder{changed: make(chan struct{}), open: dialNoActive}
 	b := newFake(t)
 	makeStandby(b)
-	_, path := startServer(t, Options{Backend: b, Forward: f, ForwardWait: wait, StateVersion: stateVersion(version)})
+	_, path := startServer(t, Options{Backend: b, Forward: f, ForwardWait: wait})
 	return f, b, path
 }
 
@@ -313,9 +305,9 @@ func (l *failingLink) Write(b []byte) (int, error) {
 }
 
 // A request that was not sent completely is retried on another link, and keys watched on the first
-// link count as changed. After any other failure, the active may have received the request (R13).
+// link count as changed. After any other failure, the standby first asks what it did (R13).
 func TestForwardNotSent(t *testing.T) {
-	f, _, path := standbyOfVersion(t, 30*time.Second, layout.PositionVersion5)
+	f, _, path := standby(t, 30*time.Second)
 	_, open := activeNode(t)
 	var newest atomic.Pointer[failingLink]
 	f.set(false, func() (net.Conn, error) {
@@ -332,7 +324,7 @@ func TestForwardNotSent(t *testing.T) {
 	expect(t, p.pipeline("MULTI", "INCR k", "EXEC", "INCR k"), "+OK", "+QUEUED", "nil", ":3")
 	other := io.ErrClosedPipe
 	newest.Load().err.Store(&other)
-	expect(t, p.pipeline("INCR k", "GET k"), "-"+unknownWrite, "-"+unknownRead)
+	expect(t, p.pipeline("INCR k", "GET k"), ":4", `"4"`)
 }
 
 // Other clients reuse a transaction's link, so commands that would change the link's connection

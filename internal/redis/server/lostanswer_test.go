@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"repld/internal/kv"
-	"repld/internal/kv/layout"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/forward"
 	"repld/wal"
@@ -34,7 +33,12 @@ func (faultyLink) Close() error { return nil }
 // deliver sends a request and discards the answer.
 func deliver(active net.Conn, request []byte) {
 	go func() { _, _ = active.Write(request) }() // a fenced link does not read it
-	_, _ = active.Read(make([]byte, 4<<20))
+	const kindRoom, roomBytes = 2, 17
+	first := make([]byte, 4<<20)
+	if n, _ := active.Read(first); n == roomBytes && first[0] == kindRoom {
+		_, _ = active.Write(first[roomBytes-8 : roomBytes]) // the most that it asks for
+		_, _ = active.Read(first)
+	}
 }
 
 // forwardingPair is a standby and its active.
@@ -67,9 +71,6 @@ func newForwardingPairOf(t *testing.T, active, o Options) *forwardingPair {
 	p.client = dial(t, path)
 	return p
 }
-
-// beforeReplySlots are the options of a standby that has replies saved only for job queues.
-var beforeReplySlots = Options{StateVersion: stateVersion(layout.PositionVersion5)}
 
 // failFirstRequest makes the first link a faultyLink.
 func (p *forwardingPair) failFirstRequest(fault func(active net.Conn, request []byte)) {
@@ -138,18 +139,12 @@ func TestLostPushAddsJobOnce(t *testing.T) {
 	}
 }
 
-// R21: pushes and their messages travel in one request. Before state version 6, that saves no
-// reply.
+// R21: pushes and their messages travel in one request.
 func TestLostAnswerToAnnouncedPushes(t *testing.T) {
-	for version, want := range map[int][]string{
-		layout.PositionVersion5: {"-" + unknownWrite, ":0", "-" + unknownWrite, ":0"},
-		layout.PositionVersion6: {":1", ":0", ":2", ":0"},
-	} {
-		p := newForwardingPair(t, Options{StateVersion: stateVersion(version)})
-		p.failFirstRequest(deliver)
-		expect(t, p.client.pipeline("RPUSH q 1", "PUBLISH c 1", "RPUSH q 2", "PUBLISH c 2"), want...)
-		expect(t, p.direct.pipeline("LRANGE q 0 -1"), `["1" "2"]`)
-	}
+	p := newForwardingPair(t, Options{})
+	p.failFirstRequest(deliver)
+	expect(t, p.client.pipeline("RPUSH q 1", "PUBLISH c 1", "RPUSH q 2", "PUBLISH c 2"), ":1", ":0", ":2", ":0")
+	expect(t, p.direct.pipeline("LRANGE q 0 -1"), `["1" "2"]`)
 }
 
 // R21: a WATCH that was lost with its link aborts the transaction that is pipelined after it.
@@ -158,11 +153,6 @@ func TestLostAnswerToWatch(t *testing.T) {
 	p.failFirstRequest(deliver)
 	expect(t, p.client.pipeline("WATCH k", viaScript("INCR k"), "MULTI", "INCR k", "EXEC"),
 		"+OK", ":1", "+OK", "+QUEUED", "nil")
-
-	p = newForwardingPair(t, beforeReplySlots)
-	p.failFirstRequest(deliver)
-	expect(t, p.client.pipeline("WATCH k", "INCR k", "MULTI", "INCR k", "EXEC"),
-		"-"+unknownRead, "-"+unknownWrite, "+OK", "+QUEUED", "nil")
 }
 
 // R13: a transaction with WATCH that was committed is not reported as aborted.
@@ -236,16 +226,18 @@ func TestLostAnswerPublishesOnce(t *testing.T) {
 
 // R21: a request that reaches the active late is not executed after its connection's next write.
 func TestLateRequestIsFenced(t *testing.T) {
-	for line, want := range map[string]string{
-		"SET k old":            "-" + unknownWrite,
-		viaScript("SET k old"): "+OK",
-	} {
-		p := newForwardingPair(t, beforeReplySlots)
+	for answersQuery, want := range map[bool]string{true: "+OK", false: "-" + unknownWrite} {
+		p := newForwardingPair(t, Options{ForwardWait: 300 * time.Millisecond})
 		late := make(chan func(), 1)
 		p.failFirstRequest(func(active net.Conn, request []byte) {
 			late <- func() { deliver(active, request) }
+			if !answersQuery {
+				p.forwarder.set(false, dialNoActive)
+			}
 		})
-		expect(t, []string{p.client.do(line), p.client.do("SET k new")}, want, "+OK")
+		expect(t, []string{p.client.do("SET k old")}, want)
+		p.forwarder.set(false, p.open)
+		expect(t, p.client.pipeline("SET k new"), "+OK")
 		(<-late)()
 		expect(t, p.direct.pipeline("GET k"), `"new"`)
 	}
