@@ -38,8 +38,7 @@ func expectRefusalOfUpgraded(active, upgraded *host) {
 	upgraded.do("systemctl start repld")
 	upgraded.until("replctl status", remedy)
 	upgraded.until(clientCLI+"GET kept", "^MASTERDOWN")
-	// A subscriber that stayed connected would run into the timeout, whose exit code is 124.
-	upgraded.find(upgraded.expect("timeout 30 "+clientCLI+"SUBSCRIBE news", 1), "closed the connection")
+	upgraded.find(upgraded.expect(clientCLI+"SUBSCRIBE news", 1), "closed the connection")
 	active.mustServe()
 	active.await("the refused node has changed the epoch", func(st admin.ClusterStatus) bool {
 		return st.Epoch == before.Epoch

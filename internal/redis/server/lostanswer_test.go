@@ -128,7 +128,7 @@ func TestLostPushAddsJobOnce(t *testing.T) {
 			"LPUSH q ": "LLEN q", "RPUSH q ": "LLEN q", "ZADD q 1 ": "ZCARD q", "XADD q * f ": "XLEN q",
 		} {
 			for _, size := range []int{1, 2_000_000} {
-				p := newForwardingPair(t, beforeReplySlots)
+				p := newForwardingPair(t, Options{})
 				p.failFirstRequest(fault)
 				replies := p.client.pipeline("SADD queues q", push+strings.Repeat("j", size))
 				if got := p.direct.do(count); got != ":1" || strings.HasPrefix(replies[1], "-") {
