@@ -10,7 +10,8 @@ import (
 // A command that fails midway, on a name that is too long, leaves no partial effects.
 func TestFailedCommandIsAtomic(t *testing.T) {
 	f := newFake(t)
-	_, path := startServer(t, Options{Backend: f})
+	// In later versions, XCLAIM creates the consumer before it changes anything else.
+	_, path := startServer(t, Options{Backend: f, RedisVersion: "7.0.15"})
 	c := dial(t, path)
 	for _, line := range []string{"XADD x 1-0 f v", "XADD x 2-0 f v", "XGROUP CREATE x g 0", "XREADGROUP GROUP g ann STREAMS x >", "XDEL x 1-0"} {
 		if got := c.do(line); strings.HasPrefix(got, "-") {
