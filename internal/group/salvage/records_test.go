@@ -34,6 +34,14 @@ func TestMayLackNotes(t *testing.T) {
 	}
 }
 
+// One DECR in each history gives equal values, also if the suffix has no notes.
+func TestEqualValueOfUnmarkedSuffixIsDoubted(t *testing.T) {
+	k := &netEffect{computed: 1, touched: true, reapplied: true}
+	if got := (&job{unmarked: true}).doubtsEqualValue(k); got != reasonEqual {
+		t.Errorf("got %q", got)
+	}
+}
+
 // An older release logs the FLUSHDB of a small database as deletions that leave it empty.
 func TestAssumeFlushes(t *testing.T) {
 	for _, c := range []struct {
