@@ -84,7 +84,7 @@ func (a *app) followChanges(ctx context.Context, q *watchOptions) error {
 			return nil
 		case strings.HasPrefix(string(refusal), "MASTERDOWN"):
 			return fmt.Errorf("%s: %w (--from %s)", c.addr, err, id)
-		case refused && !strings.HasPrefix(string(refusal), "LOADING"):
+		case refused && !isTemporary(refusal):
 			return err
 		case err != nil:
 			if !unreachable {
@@ -238,4 +238,10 @@ func (c *change) text(width int) string {
 		line += " expires " + time.UnixMilli(*c.ExpiresMs).UTC().Format(time.RFC3339)
 	}
 	return line
+}
+
+// isTemporary reports whether a node refuses to be read only because it is starting or stopping.
+func isTemporary(refusal psyncclient.Error) bool {
+	return strings.HasPrefix(string(refusal), "LOADING") ||
+		strings.HasPrefix(string(refusal), "ERR this connection is closed")
 }

@@ -11,22 +11,25 @@ import (
 	"testing"
 )
 
-// A node that is cut off ends the watch with an error that names the id to resume from.
+// A watch resumes after its node has stopped. A node that is cut off ends it with an error that
+// names the id to resume from.
 func TestWatchOnIsolatedNode(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = l.Close() }()
-	replies := map[string]string{"XREAD": "-MASTERDOWN cut off\r\n"}
 	go func() {
-		conn, err := l.Accept()
-		if err != nil {
-			return
-		}
-		context.AfterFunc(t.Context(), func() { _ = conn.Close() }) // the client may leave it open
-		for lines := bufio.NewScanner(conn); lines.Scan(); {
-			_, _ = io.WriteString(conn, replies[strings.ToUpper(lines.Text())])
+		for _, refusal := range []string{"ERR this connection is closed. Continue", "MASTERDOWN cut off"} {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			context.AfterFunc(t.Context(), func() { _ = conn.Close() }) // the client may leave it open
+			replies := map[string]string{"XREAD": "-" + refusal + "\r\n"}
+			for lines := bufio.NewScanner(conn); lines.Scan(); {
+				_, _ = io.WriteString(conn, replies[strings.ToUpper(lines.Text())])
+			}
 		}
 	}()
 	var stderr strings.Builder
