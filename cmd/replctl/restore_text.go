@@ -189,10 +189,6 @@ func (r restoreReport) writeSideEffects(w io.Writer, g restore.GroupResult) {
 	would := r.tense("", "would ")
 	namesText(w, "  WARNING: settings that "+would+"get their earlier values: %s\n"+
 		"    to change one again, use CONFIG SET", g.Branch.Settings)
-	if version := g.Branch.StateVersion; version != 0 {
-		fmt.Fprintf(w, "  WARNING: the upgrade to state version %d %s undone\n"+
-			"    to repeat it, run replctl upgrade finalize\n", version, r.tense("was", "would be"))
-	}
 	for _, n := range g.DataNodes {
 		switch {
 		case n.ApplyDelay == 0:

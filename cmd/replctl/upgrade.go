@@ -17,8 +17,8 @@ const finalizeHelp = `Finalize switches a group to the latest state version, aft
 then repld writes only what the previous release can read, so that you can downgrade.
 
 This release and the previous one have the same latest version. An active of this release switches
-an older state to it by itself, so the command changes something only on an active of the previous
-release. Existing collections are converted in the background; replctl status shows the progress.
+an older state to it when promoted, so the command changes something only on an active of the
+previous release. Existing collections are converted in the background; see replctl status.
 
 This cannot be undone: releases without that version refuse the data and all later backups. The
 command is refused unless every data node is known to read it. It cannot check log-shipping
