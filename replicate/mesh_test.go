@@ -52,8 +52,10 @@ func TestHandshake(t *testing.T) {
 	}{
 		{name: "good", change: func(a, b *MeshOptions) {}},
 		{name: "newer dialer", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = ProtocolVersion+1, 1 }},
-		{name: "version", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = 99, 99 }, code: RefuseVersion, words: "node b is more than one release behind node a"},
-		{name: "version of acceptor", change: func(a, b *MeshOptions) { b.Version, b.MinVersion = 99, 99 }, code: RefuseVersion, words: "stop all nodes"},
+		{name: "version", change: func(a, b *MeshOptions) { a.Version, a.MinVersion = 99, 99 },
+			code: RefuseVersion, words: "node b is more than one release behind node a"},
+		{name: "version of acceptor", change: func(a, b *MeshOptions) { b.Version, b.MinVersion = 99, 99 },
+			code: RefuseVersion, words: "stop all nodes"},
 		{name: "cluster", change: func(a, b *MeshOptions) { a.Cluster = "other" }, code: RefuseCluster, words: `"other"`},
 		{name: "not a peer", change: func(a, b *MeshOptions) { b.Peers = nil }, code: RefuseNode, words: "not in the peer list"},
 		{name: "own name", change: func(a, b *MeshOptions) { a.Node, a.Peers = "b", []Peer{{Name: "c"}} }, code: RefuseNode, words: "both nodes are named b"},

@@ -182,7 +182,7 @@ func TestMayStopOfRemoteGroup(t *testing.T) {
 		t.Error("a node answers for a group that it does not run")
 	}
 	c := admin.NewStopCheck("a", g.checkStop(t.Context(), "a"))
-	if c.MayStop || !strings.Contains(fmt.Sprint(c.Objections()), "replctl status succeeds") {
+	if c.MayStop || !strings.Contains(fmt.Sprint(c.Objections()), "run replctl may-stop on a") {
 		t.Errorf("without an answer of a member: %+v", c)
 	}
 }

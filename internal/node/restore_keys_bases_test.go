@@ -58,7 +58,7 @@ func testRestoreKeysBeforeGap(t *testing.T) {
 		t.Fatalf("%v, %v", lost, err)
 	}
 	req := a.keysBefore("DEL k", "k")
-	to := admin.KeyTargetRequest{Start: req.Start, Keys: req.Keys, Before: "DEL k"}
+	to := admin.KeyTargetRequest{Start: req.Start, Keys: req.Keys, Before: "DEL k", Revision: req.Revision}
 	if found, err := admin.FindKeyTarget.Run(t.Context(), a.api(), to, nil); err != nil || !found.MoreOutdated {
 		t.Errorf("got %+v, %v", found, err)
 	}
@@ -106,7 +106,8 @@ func testRestoreKeysWithoutArchive(t *testing.T) {
 	req, err = b.findKeys(admin.KeyTargetRequest{ToLSN: checkpoint.Position.LSN}, "k")
 	requireNoError(t, err)
 	b.expectKeys(req, admin.KeyCounts{Restored: 1})
-	found, err := admin.FindKeyTarget.Run(t.Context(), b.api(), admin.KeyTargetRequest{ToLSN: req.LSN, Start: req.Start}, nil)
+	to := admin.KeyTargetRequest{Revision: req.Revision, ToLSN: req.LSN, Start: req.Start}
+	found, err := admin.FindKeyTarget.Run(t.Context(), b.api(), to, nil)
 	if err != nil || found.Undo != (admin.UndoSpan{}) {
 		t.Errorf("no log leads to the start, but the undo is %+v: %v", found.Undo, err)
 	}

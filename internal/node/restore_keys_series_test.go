@@ -28,11 +28,10 @@ func testRestoreKeysFromTheirRemovals(t *testing.T) {
 
 	req := a.keysBefore("DEL k:*", "k:*")
 	older := admin.KeyTargetRequest{Start: req.Start, Keys: req.Keys, Before: req.Before}
-	if found, err := admin.FindKeyTarget.Run(t.Context(), a.api(), older, nil); !found.MoreOutdated {
-		t.Errorf("the replctl of release 0.8.0 is not warned: %+v, %v", found, err)
-	}
+	_, err := admin.FindKeyTarget.Run(t.Context(), a.api(), older, nil)
+	requireRefusal(t, err, "replctl is too old")
 	req.RefuseCreated = true
-	_, err := admin.RestoreKeys.Run(t.Context(), a.api(), req, nil)
+	_, err = admin.RestoreKeys.Run(t.Context(), a.api(), req, nil)
 	requireRefusal(t, err, "both created and deleted")
 	req.RefuseCreated = false
 	got := a.expectKeys(req, admin.KeyCounts{
@@ -62,10 +61,6 @@ func testSecondRunReturnsNoKeyTwice(t *testing.T) {
 	c.runAll("RPUSH busy 2; LPOP busy")
 	a.expectKeys(req, admin.KeyCounts{Restored: 2, Created: 1, Deleted: 1})
 	c.runAll("LPOP idle = 1")
-	older := admin.KeyTargetRequest{Start: a.keysBefore("CLEAR").Start, Keys: req.Keys, Before: "CLEAR", After: req.Through - 1}
-	if found, err := admin.FindKeyTarget.Run(t.Context(), a.api(), older, nil); found.MoreOutdated || err != nil {
-		t.Errorf("the replctl of release 0.8.0 is warned of a drained queue: %+v, %v", found, err)
-	}
 	a.expectKeys(a.keysBefore("FLUSHDB", "*"), admin.KeyCounts{Restored: 1, Returned: 2})
 	c.runAll("LPOP busy = 1; EXISTS idle = :0")
 }
@@ -167,7 +162,7 @@ func testKeyTargetKeepsToItsPlan(t *testing.T) {
 		c.runAll("DEL " + key)
 	}
 	plan := admin.KeyTargetRequest{Before: "DEL k*", Since: times[0], Until: times[1], Ago: "1h", Plan: true}
-	plan.Start = b.keysBefore("DEL k*").Start
+	plan.Start, plan.Revision = b.keysBefore("DEL k*").Start, admin.KeyRestoreRevision
 	found, err := admin.FindKeyTarget.Run(t.Context(), b.api(), plan, nil)
 	if err != nil || len(found.Earlier) != 1 || found.Earlier[0].Records != 1 || found.Mistake.Records != 1 || found.Later != 1 {
 		t.Fatalf("%+v, %v", found, err)

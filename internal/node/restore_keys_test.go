@@ -85,12 +85,12 @@ func testRestoreKeysVerdicts(t *testing.T) {
 		HSET k:same a 1 b 2; DEL k:gone k:written k:deleted k:short k:fields k:queue k:same unnamed;
 		HSET k:same MANY b 2 a 1; HDEL k:same MANY; SET k:other 2; EXPIRE k:ttl 999; SET k:expiring 2 EX 2`)
 	req := b.keysBefore("DEL k:*", "k:*", "k:g*")
-	req.Revision, req.Before, req.Through = 0, "", 0
+	req.Before, req.Through = "", 0
 	c.runAll("MSET k:written 2 k:deleted 2; DEL k:deleted; sleep")
 	want := admin.KeyCounts{Restored: 3, Same: 1, Expired: 2, Differs: 2, Written: 1, Deleted: 1}
 
 	req.Plan = true
-	if plan := b.expectKeys(req, want); len(plan.Prefixes) != 2 || len(plan.Listed) != 3 {
+	if plan := b.expectKeys(req, want); len(plan.Prefixes) != 2 || len(plan.Listed) != 4 {
 		t.Errorf("the plan has the prefixes %+v and the keys %+v", plan.Prefixes, plan.Listed)
 	}
 	c.runAll("EXISTS k:gone = :0")
@@ -102,7 +102,7 @@ func testRestoreKeysVerdicts(t *testing.T) {
 	nodes.promote("b")
 	c = b.inlineClient()
 	req.Replace = true
-	b.expectKeys(req, admin.KeyCounts{Replaced: 2, Same: 3, Expired: 2, Written: 1, Deleted: 2})
+	b.expectKeys(req, admin.KeyCounts{Replaced: 2, Same: 1, Returned: 3, Expired: 2, Written: 1, Deleted: 1})
 	c.runAll("MGET k:other k:written = 1 2; TTL k:ttl = :-1; EXISTS k:queue = :0")
 	undo, err := b.findKeys(admin.KeyTargetRequest{ToLSN: req.Start.LSN}, "k:other")
 	requireNoError(t, err)

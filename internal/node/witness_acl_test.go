@@ -39,7 +39,7 @@ func testWitnessReachesNoData(t *testing.T) {
 			said++
 		}
 	}
-	if said != 4 {
+	if said != 3 {
 		t.Errorf("%d events on refused streams", said)
 	}
 }
