@@ -33,7 +33,7 @@ func (m *Mesh) checkKnownRelease(peer PeerInfo, link string) error {
 	}
 	switch known := p.release.Load(); {
 	case known != nil && known.run == peer.Run && known.tooOld:
-		return errTooOld(peer.Node, m.o.Node)
+		return TooOldError(peer.Node, m.o.Node)
 	case (known == nil || known.run != peer.Run) && link != "":
 		return errReleaseUnknown
 	}

@@ -18,6 +18,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/certs"
+	"repld/replicate"
 )
 
 const (
@@ -81,10 +82,16 @@ type hello struct {
 	Node    string            `json:"node"`
 	Addr    string            `json:"addr"`
 	Witness bool              `json:"witness"`
+	// Protocol is the newest version of the peer protocol. Releases up to 0.9.0 send none, so only
+	// the sessions of their groups can be refused.
+	Protocol int `json:"protocol,omitempty"`
 }
 
 func newHello(o Options) hello {
-	h := hello{o.Cluster, o.Space, map[string]string{}, o.Self.Node, o.Self.Addr, o.Witness}
+	h := hello{
+		Cluster: o.Cluster, Space: o.Space, Slots: map[string]string{}, Node: o.Self.Node,
+		Addr: o.Self.Addr, Witness: o.Witness, Protocol: replicate.ProtocolVersion,
+	}
 	for _, a := range o.Groups {
 		h.Slots[a.Group] = a.Slots.String()
 	}
@@ -103,6 +110,10 @@ func (h hello) check(peer hello) error {
 	switch {
 	case !certs.ValidNodeName(peer.Node):
 		return fmt.Errorf("%q is not a valid node name", peer.Node)
+	case peer.Protocol != 0 && peer.Protocol < h.Protocol-1:
+		return replicate.TooOldError(peer.Node, h.Node)
+	case peer.Protocol > h.Protocol+1:
+		return replicate.TooOldError(h.Node, peer.Node)
 	case peer.Cluster != h.Cluster:
 		return mismatchError{peer.Node, "cluster", peer.Cluster, h.Cluster}
 	case peer.Space != h.Space:

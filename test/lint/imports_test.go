@@ -54,7 +54,7 @@ var layers = map[string][]string{
 	"internal/group":      {"internal/base", "wal", "snapshot", "failover", "replicate", "internal/kv", "internal/collection", "internal/redis/backend", "internal/redis/glob", "internal/operate", "internal/archive", "internal/recovery"},
 	"internal/migrate":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
 	"internal/reshard":    {"internal/base", "wal", "internal/kv", "internal/redis", "internal/operate"},
-	"internal/sharding":   {"internal/base", "wal", "failover", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
+	"internal/sharding":   {"internal/base", "wal", "failover", "replicate", "internal/kv", "internal/redis/backend", "internal/operate", "internal/group"},
 	"internal/node":       {"internal/base", "wal", "failover", "replicate", "internal/redis", "internal/operate", "internal/archive", "internal/group", "internal/sharding", "internal/migrate", "internal/reshard", "internal/restore"},
 	"internal/recovery": {
 		"internal/base", "wal", "snapshot", "failover", "internal/kv", "internal/operate",
