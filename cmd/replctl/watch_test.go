@@ -25,7 +25,7 @@ func TestWatchOnIsolatedNode(t *testing.T) {
 			if err != nil {
 				return
 			}
-			context.AfterFunc(t.Context(), func() { _ = conn.Close() }) // the client may leave it open
+			context.AfterFunc(t.Context(), func() { _ = conn.Close() }) // it may be left open
 			replies := map[string]string{"XREAD": "-" + refusal + "\r\n"}
 			for lines := bufio.NewScanner(conn); lines.Scan(); {
 				_, _ = io.WriteString(conn, replies[strings.ToUpper(lines.Text())])

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"repld/internal/kv"
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/internal/recovery/predicate"
@@ -36,7 +37,8 @@ func TestMayLackNotes(t *testing.T) {
 
 // One DECR in each history gives equal values, also if the suffix has no notes.
 func TestEqualValueOfUnmarkedSuffixIsDoubted(t *testing.T) {
-	k := &netEffect{computed: 1, touched: true, reapplied: true}
+	k := &netEffect{computed: 1, touched: true, reapplied: true, meta: true}
+	k.entry.Type = kv.TypeString
 	if got := (&job{unmarked: true}).doubtsEqualValue(k); got != reasonEqual {
 		t.Errorf("got %q", got)
 	}
