@@ -38,6 +38,10 @@ func (m *member) restoreTasks(of HostedGroup) []group.Task {
 		<-m.ready
 		return m.o.Restores.Watch(ctx, sealing.OpenGroup{
 			Status: of.Status, API: of.adminAPI(), Members: m.members.Get, Refused: m.hasRefusal,
+			CheckReleases: func() error {
+				names, _ := m.mesh.Names()
+				return checkReleases(m.mesh, names...)
+			},
 		})
 	}}}
 }
@@ -63,6 +67,18 @@ func (m *member) hasRefusal() bool {
 	return slices.ContainsFunc(m.mesh.Peers(), func(p replicate.PeerStatus) bool {
 		return !p.Connected && time.Since(p.Refusal.At) < refusalAge
 	})
+}
+
+// checkReleases returns an error if this node and one of the given peers refuse each other because
+// their releases are too far apart.
+func checkReleases(mesh *replicate.Mesh, nodes ...string) error {
+	for _, p := range mesh.Peers() {
+		recent := !p.Connected && time.Since(p.Refusal.At) < refusalAge
+		if recent && p.Refusal.Code == replicate.RefuseVersion && slices.Contains(nodes, p.Name) {
+			return errors.New(p.Refusal.Message)
+		}
+	}
+	return nil
 }
 
 // ClosedByRestore reports whether err has ended a group because a restore needs its directory.

@@ -33,12 +33,14 @@ func (h *host) installCurrentPrograms() {
 func expectRefusalOfUpgraded(active, upgraded *host) {
 	const remedy = `stop all nodes.*upgrade\.md#upgrade-from-an-older-release`
 	before := active.awaitRedundancy()
+	active.do("replctl backup create")
 	upgraded.installCurrentPrograms()
 	upgraded.do("systemctl stop repld")
 	upgraded.do("systemctl start repld")
 	upgraded.until("replctl status", remedy)
 	upgraded.until(clientCLI+"GET kept", "^MASTERDOWN")
 	upgraded.find(upgraded.expect(clientCLI+"SUBSCRIBE news", 1), "closed the connection")
+	upgraded.find(upgraded.expect("replctl restore --in-place --to-lsn 2 --force", 5), remedy)
 	active.mustServe()
 	active.await("the refused node has changed the epoch", func(st admin.ClusterStatus) bool {
 		return st.Epoch == before.Epoch

@@ -11,7 +11,7 @@ import (
 
 // IsTooOld implements [replicate.MeshOptions.IsTooOld]. It sends a field that 0.9.0 has added,
 // because a node that is embedded in a program reports no release. The value has the wrong type, so
-// the request has no effect. A witness decodes no such request, but one of 0.8.0 is harmless.
+// the request has no effect.
 func IsTooOld(open func(kind string) (net.Conn, error)) (bool, error) {
 	c, err := open(StreamHTTP)
 	if err != nil {

@@ -21,6 +21,12 @@ const (
 
 // Install implements [admin.InstallRestored].
 func (s *Service) Install(ctx context.Context, req admin.InstallRequest) (b admin.Branch, err error) {
+	// Such a peer would obey the seal and set its copy aside, but could not join the restored one.
+	if g := s.open.Load(); g != nil && g.CheckReleases != nil {
+		if err := g.CheckReleases(); err != nil {
+			return b, admin.RefusedErrorf("%v", err)
+		}
+	}
 	if s.o.Directory != nil {
 		if err := s.o.Directory.CheckRestore(s.o.Group); err != nil {
 			return b, err

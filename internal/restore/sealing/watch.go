@@ -19,6 +19,8 @@ type OpenGroup struct {
 	// Refused reports whether a handshake with a peer has lately been refused.
 	Refused func() bool
 	API     *admin.Server
+	// CheckReleases, if set, returns an error if a peer's release cannot work with this node's.
+	CheckReleases func() error
 }
 
 func (g *OpenGroup) own(ctx context.Context) admin.NodeStatus {
