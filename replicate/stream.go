@@ -47,18 +47,10 @@ func (s *Stream) CloseSession(why error) { s.session.close(why) }
 // Close ends this stream only.
 func (s *Stream) Close() error {
 	err := s.Conn.Close()
-	s.Exempt()
+	if s.release != nil {
+		s.once.Do(s.release)
+	}
 	return err
-}
-
-// Exempt stops counting an inbound stream against MeshOptions.MaxStreams. It is for a kind of
-// stream that has a limit of its own, and must not crowd out the others.
-func (s *Stream) Exempt() {
-	s.once.Do(func() {
-		if s.release != nil {
-			s.release()
-		}
-	})
 }
 
 // Each stream begins with: 'S' | kind length u8 | kind | group length u8 | group. Group may be
