@@ -20,7 +20,7 @@ func pairInstallation(t *testing.T) string {
 func testPairAllowsOneCopy(t *testing.T, released string) {
 	dir, w := installReleased(t, released, pairInstallation(t))
 	objects := func() string {
-		return run(t, "kubectl", "get", "statefulsets,configmaps", "-o", "jsonpath={..spec}{..data}")
+		return run(t, "kubectl", "get", "statefulsets,configmaps", "-o", "jsonpath={.items[*].spec}{.items[*].data}")
 	}
 	processes, before := nodeProcesses(), objects()
 	upgrade := documented(t, "kubernetes.md", "Upgrade")
