@@ -214,12 +214,6 @@ func TestLease(t *testing.T) {
 		if got := l.Until(); got != c.want {
 			t.Errorf("%s: until %d, want %d", c.name, got, c.want)
 		}
-		if c.want > 0 && c.want < Forever {
-			c.want -= 450
-		}
-		if got := l.Confirmed(); got != c.want {
-			t.Errorf("%s: confirmed what was sent at %d, want %d", c.name, got, c.want)
-		}
 		l.Reset(c.sync...)
 		if got := l.Until(); len(c.acked) > 0 && got != 0 {
 			t.Errorf("%s: until %d after a new epoch began", c.name, got)

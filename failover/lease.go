@@ -48,17 +48,12 @@ func MaxRoundTrip(lease Mono) Mono { return lease - 2*LeaseMargin(lease) }
 // Lease reads no clock and does no I/O.
 type Lease struct {
 	o            LeaseOptions
-	acked        map[string]leaseAck // latest ack of each voter
-	away         []string            // voters excluded from majorities
+	sent         map[string]Mono // when the heartbeat of each voter's latest ack was sent
+	ends         map[string]Mono // when the active must stop relying on that ack
+	away         []string        // voters excluded from majorities
 	syncs        []wal.SyncSet
 	formerVoters []VoterSet // further required majorities; see Members.Asked
 	until        Mono
-}
-
-// leaseAck is a voter's ack of a heartbeat.
-type leaseAck struct {
-	sent  Mono // when the heartbeat was sent
-	until Mono // when the active must stop relying on the ack
 }
 
 // NewLease returns a lease without any acks.
@@ -70,7 +65,8 @@ func NewLease(o LeaseOptions) *Lease {
 
 // Reset starts the lease of a new epoch and discards all earlier acks.
 func (l *Lease) Reset(syncs ...wal.SyncSet) {
-	l.acked = make(map[string]leaseAck, len(l.o.Voters))
+	l.sent = map[string]Mono{}
+	l.ends = map[string]Mono{}
 	l.SetSync(syncs...)
 }
 
@@ -92,10 +88,11 @@ func (l *Lease) Ask(former []VoterSet) {
 // lasts for length. The length may be less than LeaseOptions.Length during a rolling configuration
 // change.
 func (l *Lease) Acked(voter string, sent, length Mono) {
-	if old, ok := l.acked[voter]; ok && old.sent >= sent {
+	if old, ok := l.sent[voter]; ok && old >= sent {
 		return
 	}
-	l.acked[voter] = leaseAck{sent, sent + min(length, l.o.Length) - l.o.Margin}
+	l.sent[voter] = sent
+	l.ends[voter] = sent + min(length, l.o.Length) - l.o.Margin
 	l.updateExpiry()
 }
 
@@ -103,54 +100,23 @@ func (l *Lease) Acked(voter string, sent, length Mono) {
 // few voters have acked.
 func (l *Lease) Until() Mono { return l.until }
 
-// Confirmed returns the send time of the latest heartbeat that the lease's quorum has acked. No
-// other node was active at that time. Forever and 0 have the same meaning as for Until.
-func (l *Lease) Confirmed() Mono {
-	c := *l
-	c.acked = make(map[string]leaseAck, len(l.acked))
-	for voter, s := range l.acked {
-		c.acked[voter] = leaseAck{until: s.sent}
-	}
-	c.updateExpiry()
-	return c.until
-}
+func (l *Lease) updateExpiry() { l.until = reachedBy(l.Quorum(), l.ends, Forever) }
 
-func (l *Lease) updateExpiry() {
-	l.until = Forever
+// Quorum returns the nodes whose acks the lease needs. Voters that are away are excluded from the
+// majorities.
+func (l *Lease) Quorum() (q LeaseQuorum) {
+	voters := l.formerVoters
 	if l.o.Majority {
-		l.until = l.majorityUntil(VoterSet{Others: l.o.Voters, Self: true})
+		voters = append([]VoterSet{{Others: l.o.Voters, Self: true}}, voters...)
 	}
-	for _, e := range l.formerVoters {
-		l.until = min(l.until, l.majorityUntil(e))
+	for _, set := range voters {
+		set.Others = without(set.Others, l.away)
+		q = q.with(set.Others, set.acksNeeded())
 	}
 	for _, v := range l.syncs {
-		l.until = min(l.until, l.quorumUntil(v.Members, v.K))
+		q = q.with(v.Members, v.K)
 	}
-}
-
-// majorityUntil returns when the support of a majority of e expires. Voters that are away are
-// excluded.
-func (l *Lease) majorityUntil(e VoterSet) Mono {
-	e.Others = without(e.Others, l.away)
-	return l.quorumUntil(e.Others, e.acksNeeded())
-}
-
-// quorumUntil returns the time until which at least need of the nodes support this node.
-func (l *Lease) quorumUntil(nodes []string, need int) Mono {
-	if need <= 0 {
-		return Forever
-	}
-	var until []Mono
-	for _, n := range nodes {
-		if s, ok := l.acked[n]; ok {
-			until = append(until, s.until)
-		}
-	}
-	if len(until) < need {
-		return 0
-	}
-	slices.Sort(until)
-	return until[len(until)-need]
+	return q
 }
 
 // SetMajority updates LeaseOptions.Majority. Maintenance mode turns it off.

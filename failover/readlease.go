@@ -113,9 +113,8 @@ func (l *ReadLease) Older() Mono { return l.outstanding.Until() }
 // unless until is after from.
 func (l *ReadLease) Span() (from, until Mono) { return l.from, l.until }
 
-// Confirmed returns Lease.Confirmed. A read that arrived before that time may be served regardless
-// of how the clock has behaved since.
-func (l *ReadLease) Confirmed() Mono { return l.lease.Confirmed() }
+// Quorum returns the epoch of the lease, and the nodes whose support it needs.
+func (l *ReadLease) Quorum() (wal.Epoch, LeaseQuorum) { return l.epoch, l.lease.Quorum() }
 
 // updateSpan recomputes the span. The first span of an epoch starts after its voters' promises to
 // previous actives expire; a node that was promoted manually without a lease learns of those

@@ -104,7 +104,10 @@ func (st *senderStream) handleAck(a ack) error {
 	if counts {
 		b.acked = max(b.acked, a.Durable)
 	}
-	st.o.OnAck(st.peer.Node, Ack{Durable: a.Durable, Applied: a.Applied, Sync: a.Sync, Voter: a.Voter, Counts: counts})
+	st.o.OnAck(st.peer.Node, Ack{
+		Durable: a.Durable, Applied: a.Applied, Sync: a.Sync, Voter: a.Voter, Counts: counts,
+		Incarnation: st.peer.Incarnation,
+	})
 	return nil
 }
 

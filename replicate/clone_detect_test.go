@@ -56,7 +56,7 @@ func TestCloneAtPeerAddress(t *testing.T) {
 		first, session, err := dialAs(t, n, "b", 1, "first")
 		must(t, err)
 		waitConnected(t, b, "a")
-		link, err := first.DialAt(context.Background(), "b", "beats", "b")
+		link, _, err := first.DialAt(context.Background(), "b", "beats", "b")
 		must(t, err)
 		defer link.Close()
 		<-served

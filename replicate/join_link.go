@@ -12,7 +12,8 @@ const LinkJoin = "join"
 // DialJoin dials a LinkJoin link to whichever node listens at addr. That node accepts it if this
 // node is in its peer list.
 func (m *Mesh) DialJoin(ctx context.Context, addr string) (net.Conn, error) {
-	return m.DialAt(ctx, "", LinkJoin, addr)
+	c, _, err := m.DialAt(ctx, "", LinkJoin, addr)
+	return c, err
 }
 
 func (m *Mesh) acceptJoin(c net.Conn, p preface) (PeerInfo, error) {

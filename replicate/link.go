@@ -24,9 +24,8 @@ func (m *Mesh) HandleLink(kind string, fn func(peer PeerInfo, c net.Conn)) {
 }
 
 // DialAt opens a link of the given kind to a peer at addr. The caller must close it.
-func (m *Mesh) DialAt(ctx context.Context, peer, kind, addr string) (net.Conn, error) {
-	c, _, err := m.dialConn(ctx, addr, peer, kind)
-	return c, err
+func (m *Mesh) DialAt(ctx context.Context, peer, kind, addr string) (net.Conn, PeerInfo, error) {
+	return m.dialConn(ctx, addr, peer, kind)
 }
 
 // dialConn dials addr, wraps the connection and performs the handshake. kind is "" for a session.

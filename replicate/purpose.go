@@ -40,6 +40,8 @@ type Ack struct {
 	// Counts is true when Durable may be given to CommitRule.Acked: the standby follows this epoch,
 	// is a voter, shares our history up to Durable, and has not lost records that it acked before.
 	Counts bool
+	// Incarnation identifies the standby's data directory.
+	Incarnation string
 }
 
 // AckRetraction reports that a standby's earlier acks in this epoch are no longer valid (H2, R11).

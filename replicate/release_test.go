@@ -33,7 +33,7 @@ func TestPeerThatIsTooOldGetsNoSessionAndNoLink(t *testing.T) {
 			return strings.Contains(m.Peers()[0].Refusal.Message, "stop all nodes")
 		})
 		peer := m.Peers()[0]
-		if _, err := m.DialAt(t.Context(), peer.Name, linkReach, peer.Addr); !errors.Is(err, ErrRefused) {
+		if _, _, err := m.DialAt(t.Context(), peer.Name, linkReach, peer.Addr); !errors.Is(err, ErrRefused) {
 			t.Errorf("a link from %s: %v", m.o.Node, err)
 		}
 	}
@@ -51,12 +51,12 @@ func TestLinksWaitForTheCheckOfTheRelease(t *testing.T) {
 		return false, nil
 	})
 	eventually(t, "a failed check", func() bool { return strings.Contains(a.Peers()[0].LastError, "no answer") })
-	if _, err := b.DialAt(t.Context(), "a", linkReach, "a"); err == nil || a.Connected("b") {
+	if _, _, err := b.DialAt(t.Context(), "a", linkReach, "a"); err == nil || a.Connected("b") {
 		t.Errorf("before the check: link %v, session %t", err, a.Connected("b"))
 	}
 	answers.Store(true)
 	waitConnected(t, a, "b")
-	link, err := b.DialAt(t.Context(), "a", linkReach, "a")
+	link, _, err := b.DialAt(t.Context(), "a", linkReach, "a")
 	must(t, err)
 	must(t, link.Close())
 }

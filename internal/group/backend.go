@@ -24,7 +24,6 @@ import (
 	"repld/internal/group/writes"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
-	"repld/internal/operate/settings"
 	"repld/internal/redis/backend"
 	"repld/replicate"
 	"repld/wal"
@@ -56,6 +55,7 @@ type Backend struct {
 	voter       *election.Voter
 	lease       *election.Lease
 	leases      *leasePolicy
+	confirmer   *readConfirmer
 	pauseGuard  *clocks.PauseGuard
 	ship        *archiving.Shipper
 	history     *history.History
@@ -156,6 +156,14 @@ func (b *Backend) checkReadable() error {
 	return nil
 }
 
+// NeedsConfirmation implements [backend.Backend].
+func (b *Backend) NeedsConfirmation() bool { return b.confirmer.Needed() && b.self.Active() }
+
+// Confirm implements [backend.Backend].
+func (b *Backend) Confirm(done func(confirmed bool)) {
+	b.confirmer.confirmRead(wal.Epoch(b.self.gate.openedEpoch.Load()), done)
+}
+
 // Submit implements [backend.Backend].
 func (b *Backend) Submit(ctx context.Context, fn func(backend.Sequence) error, done func(wal.LSN, error)) {
 	b.seq.SubmitForClient(ctx, fn, done)
@@ -174,7 +182,7 @@ func (b *Backend) ConfirmActive() bool {
 
 // TryConfirmActive implements [backend.Backend].
 func (b *Backend) TryConfirmActive() bool {
-	return !b.pauseGuard.Paused() && (b.o.Reads != settings.ReadsConfirmed && b.lease.Live() || b.leases.leaseOptional())
+	return !b.pauseGuard.Paused() && (b.lease.Live() || b.leases.leaseOptional())
 }
 
 // Ready implements [backend.Backend].
@@ -185,7 +193,7 @@ func (b *Backend) ReadyToRead() bool {
 	if !b.self.Active() {
 		return true // a standby replies or refuses without blocking
 	}
-	return !b.pauseGuard.Paused() && b.o.Reads != settings.ReadsConfirmed && (b.lease.Live() || b.leases.leaseOptional())
+	return b.TryConfirmActive()
 }
 
 // EndWait implements [backend.Backend].

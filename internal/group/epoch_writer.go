@@ -45,6 +45,9 @@ type epochWriter struct {
 	settingsWriter *settingsWriter
 	voter          *election.Voter
 	lease          *election.Lease
+	confirmer      *readConfirmer
+	members        *election.Members
+	majorityLease  func() bool // reports whether the lease needs a majority of the voters
 	events         *events.Log
 	logger         *slog.Logger
 
@@ -166,9 +169,15 @@ func (ew *epochWriter) onDurable(p wal.Position) {
 }
 
 func (ew *epochWriter) onStandbyAck(standby string, a replicate.Ack) {
-	if a.Counts {
-		ew.commit.UpdateRule(func(r *replicate.CommitRule) { r.Acked(standby, a.Durable, a.Sync) })
+	if !a.Counts {
+		return
 	}
+	// A new data directory has forgotten its grants, so it is no part of a majority yet (R16).
+	mayVote := ew.members.Get().Incarnations[standby].MayVote(a.Incarnation)
+	if mayVote || !ew.majorityLease() {
+		ew.confirmer.RecordStored(standby, a.Durable)
+	}
+	ew.commit.UpdateRule(func(r *replicate.CommitRule) { r.Acked(standby, a.Durable, a.Sync) })
 }
 
 func (ew *epochWriter) onAckRetracted(standby string, r replicate.AckRetraction) {

@@ -146,6 +146,7 @@ type Group struct {
 	PeerPositions election.PeerPositions
 	Maintenance   *maintenance
 	Lease         *election.Lease
+	confirmer     *readConfirmer
 	Guard         *clocks.PauseGuard
 	ledger        *standbylease.Ledger
 	holder        *standbylease.Holder

@@ -15,7 +15,7 @@ import (
 )
 
 // leasePolicy decides whether the active may reply to clients, based on its own lease and those of
-// earlier actives (R14).
+// earlier actives (R14). By default a reply needs a confirmation too; see [readConfirmer].
 type leasePolicy struct {
 	o             *Options
 	lease         *election.Lease
@@ -31,9 +31,12 @@ type leasePolicy struct {
 	endClients context.CancelFunc
 }
 
-// EndLeaseWaits refuses the commands that wait for the lease, now and later. A shutdown would
-// otherwise wait for them, for longer than its own limit.
-func (g *Group) EndLeaseWaits() { g.backend.leases.endClients() }
+// EndLeaseWaits refuses the commands that wait for the lease or for a confirmation, now and later.
+// A shutdown would otherwise wait for them, for longer than its own limit.
+func (g *Group) EndLeaseWaits() {
+	g.backend.leases.endClients()
+	g.confirmer.FailAll()
+}
 
 // HasMajority reports whether this node, if it is the active, reaches a majority of the voters or
 // needs none. Unlike the lease, it does not depend on the sync set, so the loss of one standby does
@@ -93,13 +96,8 @@ func (l *leasePolicy) leaseOptional() bool {
 	return l.o.Reads == settings.ReadsLocal && !l.majorityLease()
 }
 
-// awaitLease reports whether the active has its lease or regains it within limit. With `reads:
-// confirmed`, a majority must confirm every call, because a lease depends on the clock and a
-// hypervisor can stop all clocks of a machine.
+// awaitLease reports whether the active has its lease or regains it within limit.
 func (l *leasePolicy) awaitLease(limit time.Duration) bool {
-	if l.o.Reads == settings.ReadsConfirmed {
-		return l.lease.AwaitFreshAcks(l.clients, limit, l.active, l.voter.SendHeartbeatsNow)
-	}
 	return l.lease.Live() || l.lease.Wait(l.clients, limit, l.active)
 }
 
@@ -109,10 +107,7 @@ func (l *leasePolicy) healthy() bool { return l.lease.Live() || l.voter.LeaseLap
 
 // errNoLease returns the error for a read on an active that may have been deposed.
 func (l *leasePolicy) errNoLease() error {
-	cause := "its lease has expired because too few voters or synchronous standbys confirmed it"
-	if l.o.Reads == settings.ReadsConfirmed {
-		cause = "too few voters or synchronous standbys confirmed its lease for this command"
-	}
-	return backend.Errorf("MASTERDOWN", "This node is active in epoch %d, but %s. "+
-		"Another node may be active now. (reads: %s)", l.fence.Epoch(), cause, l.o.Reads)
+	return backend.Errorf("MASTERDOWN", "This node is active in epoch %d, but its lease has expired because "+
+		"too few voters or synchronous standbys confirmed it. Another node may be active now. (reads: %s)",
+		l.fence.Epoch(), l.o.Reads)
 }

@@ -10,8 +10,8 @@ import (
 	"repld/internal/operate/settings"
 )
 
-// R2, R14: a reply is sent without contacting peers only while the lease is valid or not required,
-// and never after a process pause.
+// R2, R14: the reply to a completed submission is sent at once only while the lease is valid or not
+// required, and never after a process pause.
 func TestReleased(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -21,10 +21,10 @@ func TestReleased(t *testing.T) {
 	}{
 		"manual, linearizable":    {settings.FailoverManual, settings.ReadsLinearizable, true, false},
 		"manual, local":           {settings.FailoverManual, settings.ReadsLocal, true, true},
-		"manual, confirmed":       {settings.FailoverManual, settings.ReadsConfirmed, false, false},
+		"manual, lease":           {settings.FailoverManual, settings.ReadsLease, true, false},
 		"automatic, linearizable": {settings.FailoverAutomatic, settings.ReadsLinearizable, true, false},
 		"automatic, local":        {settings.FailoverAutomatic, settings.ReadsLocal, true, false},
-		"automatic, confirmed":    {settings.FailoverAutomatic, settings.ReadsConfirmed, false, false},
+		"automatic, lease":        {settings.FailoverAutomatic, settings.ReadsLease, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var now atomic.Int64

@@ -39,7 +39,7 @@ func (g *builder) newGrantor() *standbylease.Grantor {
 		Ledger:        g.ledger,
 		Log:           g.Log,
 		State:         g.State,
-		Linearizable:  g.o.Reads == settings.ReadsLinearizable,
+		Linearizable:  g.o.Reads != settings.ReadsLocal,
 		Active:        g.backend.grantorState,
 		Closed:        func() bool { return g.importer.Loading() || g.importer.Closed() != "" },
 		ReportsMisses: g.notifier.reportsMisses,
@@ -86,7 +86,7 @@ func (b *Backend) localReadObstacle() rule.Reason {
 	switch {
 	case b.o.Mode == settings.ModeLagged:
 		return rule.Lagged
-	case b.o.Reads != settings.ReadsLinearizable:
+	case b.o.Reads == settings.ReadsLocal:
 		return rule.NotLinearizable
 	case !b.fence.Voter(), b.state.Wrong(), b.state.MissingReason() != "", b.self.IsOnHold():
 		return rule.Unfit

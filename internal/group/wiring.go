@@ -166,7 +166,8 @@ func (g *builder) newWriteGate() *writeGate {
 	return &writeGate{
 		node: g.o.Name,
 		seq:  g.Seq, notifier: &g.notifier,
-		roles: g.Roles,
+		roles:     g.Roles,
+		confirmer: g.confirmer,
 		resource: &resourceState{
 			resource:   g.o.Resource,
 			serves:     serves,
@@ -335,12 +336,13 @@ func (g *builder) initFailover(mesh *replicate.Mesh) error {
 			Away:     g.quorum.excludedVoters(),
 			Sets:     syncSets(g.Commit),
 		}
-	})
+	}, g.confirmer.Confirmer)
 	b := g.elections
 	b.fence = g.Fence // election.New asks for the epoch
 	voter := o.VoterOptions(mesh, b, g.logger)
 	voter.Clocks, voter.Candidate, voter.Foreign = g.clocks, b, g.node.Origin.IsForeignHeartbeat
 	voter.Grants = o.StandbyLease
+	voter.Tickets = g.confirmer.Confirmer
 	v, err := election.New(voter)
 	if err != nil {
 		return err

@@ -13,11 +13,12 @@ import (
 // writeGate records whether this node accepts client writes, and notifies other components when it
 // stops doing so.
 type writeGate struct {
-	node     string
-	seq      *writes.Sequencer
-	notifier *clientNotifier
-	resource *resourceState
-	roles    *peers.RoleTracker
+	node      string
+	seq       *writes.Sequencer
+	notifier  *clientNotifier
+	resource  *resourceState
+	roles     *peers.RoleTracker
+	confirmer *readConfirmer
 
 	open        atomic.Bool
 	openedEpoch atomic.Uint64 // epoch in which the gate was last opened
@@ -33,6 +34,7 @@ func (g *writeGate) close() {
 	if g.open.Swap(false) {
 		g.closedEpoch.Store(g.openedEpoch.Load())
 		g.notifier.steppedDown()
+		g.confirmer.FailAll()
 	}
 	g.roles.RoleChanged()
 }

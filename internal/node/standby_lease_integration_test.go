@@ -204,7 +204,7 @@ func TestDoctorExplainsMissingLease(t *testing.T) {
 		rule.ActiveOff:       func(name string, o *Options) { o.StandbyLease = name != "a" },
 		rule.NotCovered:      func(name string, o *Options) { o.StandbyLease = name != "c" },
 		rule.NotRequired:     func(_ string, o *Options) { o.Sync.K = 1 },
-		rule.NotLinearizable: func(_ string, o *Options) { o.Reads = settings.ReadsConfirmed },
+		rule.NotLinearizable: func(_ string, o *Options) { o.Reads = settings.ReadsLocal },
 		rule.EvictsByRecency: func(_ string, o *Options) {
 			o.Limits.Size = 1 << 20
 			o.Evict.Policy = "allkeys-lru"

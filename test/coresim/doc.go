@@ -28,6 +28,7 @@
 //     maintenance pauses (in half of the runs).
 //   - failover.Lease and Promise: how long an active may serve reads, and what voters promise it
 //     (R14; in the same half of the runs).
+//   - failover.Confirmations: when a read is confirmed (R14; in some of the runs with rare faults).
 //   - standbylease/rule: which reads a standby may answer, and who waits for its lease (R32; in
 //     dedicated runs).
 //
@@ -71,7 +72,6 @@
 // (Nudged).
 //
 // Lease reads are no longer checked once an assumption of the lease has been broken, that is, a
-// clock stopped or a live node was considered dead. Confirmed reads are still checked after a clock
-// stops. A wiped node is started only when the others are up and agree on an epoch; TestCareless
-// shows why.
+// clock stopped or a live node was considered dead. Confirmed reads are still checked then. A wiped
+// node is started only when the others are up and agree on an epoch; TestCareless shows why.
 package coresim

@@ -1,6 +1,9 @@
 package coresim
 
-import "repld/wal"
+import (
+	"repld/failover"
+	"repld/wal"
+)
 
 // mayRead reports whether the read lease is valid.
 func (p *proc) mayRead() bool {
@@ -87,13 +90,57 @@ func (s *Sim) read(n *node) {
 				return
 			}
 			s.stats.Read++
+			stale := p.applied.LSN < acked && s.stats.Consented+s.stats.Excused == 0
 			switch {
-			case s.restoredOldCopy || s.leaseUnsafe: // a restored disk has forgotten its promises
-			case !s.c.Confirmed:
+			case s.restoredOldCopy: // a restored disk has forgotten its promises and its grants
+			case s.c.Confirmed && stale:
+				s.check.Fail("R14", "%s answers a read in epoch %d at LSN %d, but LSN %d was acked before it came",
+					n.name, p.fence.Epoch(), p.applied.LSN, acked)
+			case s.c.Confirmed:
+			case !s.leaseUnsafe:
 				s.check.Read(n.name, p.fence.Epoch(), p.applied.LSN)
-			case p.applied.LSN < acked && s.stats.Consented+s.stats.Excused == 0:
-				s.check.Fail("R14", "%s answers a read in epoch %d from its state at LSN %d, LSN %d was acked before it came", n.name, p.fence.Epoch(), p.applied.LSN, acked)
+			case stale:
+				s.stats.StaleLeaseReads++
 			}
 		})
+	})
+}
+
+// confirmRead calls done(true) once the quorum has acked a heartbeat sent after this call, or
+// done(false) on timeout. Without Config.Confirmed it checks only the lease.
+func (p *proc) confirmRead(done func(bool)) {
+	if !p.s.c.Confirmed {
+		done(p.mayRead())
+		return
+	}
+	c := p.voter.currentConfirmations()
+	epoch, ticket := c.Epoch(), c.Issue()
+	p.voter.beat()
+	confirmed := func() bool {
+		c := p.voter.currentConfirmations()
+		return c.Epoch() == epoch && c.Confirmed() >= ticket && p.mayRead()
+	}
+	p.poll(new(job), 3*leaseLength, confirmed, done)
+}
+
+// currentConfirmations returns the confirmations, with the epoch and the quorum of the lease.
+func (v *voter) currentConfirmations() *failover.Confirmations {
+	v.confirmations.Follow(v.lease.Quorum())
+	return &v.confirmations
+}
+
+// receiveConfirmation records a supporting ack of a heartbeat that covers the tickets up to last.
+// It takes a moment, in which a read can overtake it, as it would on another goroutine.
+func (v *voter) receiveConfirmation(peer string, epoch wal.Epoch, last failover.Ticket) {
+	s := v.p.s
+	if !s.c.Confirmed {
+		return
+	}
+	s.after(50*us, v.p, func() {
+		c := v.currentConfirmations()
+		if s.mutant(EarlyConfirmation) {
+			last = c.Issued()
+		}
+		c.Answered(peer, epoch, last)
 	})
 }

@@ -23,6 +23,7 @@ const (
 	KeepWipedAcks      Mutant = "acks of a lost disk still count"          // R11
 	CountAllAcks       Mutant = "acks that do not count are counted"       // R11
 	NoLease            Mutant = "reads without a lease"                    // R14
+	EarlyConfirmation  Mutant = "an earlier request confirms a read"       // R14
 	NoLeaseWait        Mutant = "older leases are not waited for"          // R14
 	ForgetPromise      Mutant = "promises are forgotten at the start"      // R14
 	ForgetLease        Mutant = "a longer lease is forgotten at the start" // R14, R16
@@ -44,5 +45,5 @@ func Mutants() []Mutant {
 	return []Mutant{AckBeforeSync, DurableBeforeSync, AnswerOnLocalSync, UnsavedGrant, LyingSync, IgnoreEpoch, CommitAfterFence, CountNonVoter, EarlyVoter,
 		ForgetTenures, NoFastForward, SettleUnrecorded, ApplyUncommitted, CutUnsaved, AckAfterFailure, KeepWipedAcks,
 		CountAllAcks, NoLease, NoLeaseWait, ForgetPromise, ForgetLease, ResetIsProof, VoteForAll, EarlyRemoval, ServeAfterRollback,
-		ForgetGrants, LeaseFromArrival, ChangeIgnoresLeases, PromotionIgnoresLeases, ForceIgnoresLeases}
+		ForgetGrants, LeaseFromArrival, ChangeIgnoresLeases, PromotionIgnoresLeases, ForceIgnoresLeases, EarlyConfirmation}
 }

@@ -89,6 +89,9 @@ func runMutant(m Mutant, seed uint64) Result {
 	if m == ResetIsProof {
 		c = falseDeathConfig(seed)
 	}
+	if m == EarlyConfirmation {
+		c = deposedConfig(seed, Freeze, true)
+	}
 	if m == ServeAfterRollback {
 		c = rollbackConfig(seed)
 	}

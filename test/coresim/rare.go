@@ -36,7 +36,7 @@ func (n *node) freeze(d Time) {
 		return
 	}
 	n.s.stats.Frozen++
-	n.s.leaseUnsafe = n.s.leaseUnsafe || !n.s.c.Confirmed
+	n.s.leaseUnsafe = true
 	n.paused, n.frozen = n.s.now+d, true
 	n.missed += d
 }
@@ -88,16 +88,4 @@ func behindObserved(a failover.Answer, all []failover.Answer) bool {
 		}
 	}
 	return false
-}
-
-// confirmRead calls done(true) once a majority has acked a heartbeat sent after this call, or
-// done(false) on timeout. Without Config.Confirmed it checks only the lease.
-func (p *proc) confirmRead(done func(bool)) {
-	if !p.s.c.Confirmed {
-		done(p.mayRead())
-		return
-	}
-	began := p.n.clock()
-	p.voter.beat()
-	p.poll(new(job), 3*leaseLength, func() bool { return p.mayRead() && p.voter.lease.Confirmed() > began }, done)
 }

@@ -30,7 +30,7 @@ type Sim struct {
 	reducedK        bool     // k was below its configured value at some point
 	restoredOldCopy bool     // a disk was restored from an older copy at some point
 	lossPossible    bool     // a disk lost data, or an operator allowed data loss
-	leaseUnsafe     bool     // a lease assumption was broken, so reads are not checked
+	leaseUnsafe     bool     // a lease assumption was broken, so reads under a lease are not checked
 	acked           wal.LSN  // highest LSN acked to a client
 	history         []uint64 // the committed records, if standbys answer reads
 	forced          []forcedEpoch
@@ -67,6 +67,7 @@ type Stats struct {
 	Excused             int // promotions that counted an undetectable old copy of a disk
 	ReorderedBeats      int // heartbeats that came after a newer one
 	Frozen              int // machines frozen together with their clocks
+	StaleLeaseReads     int // stale reads under a lease whose assumptions were broken
 	Rejected            int // live nodes that were considered dead
 	Reconfigured        int // nodes that were given another configuration
 	Leaving             int // removals started
@@ -109,6 +110,7 @@ func (s *Stats) add(o Stats) {
 	s.Excused += o.Excused
 	s.ReorderedBeats += o.ReorderedBeats
 	s.Frozen += o.Frozen
+	s.StaleLeaseReads += o.StaleLeaseReads
 	s.Rejected += o.Rejected
 	s.RestoredDisks += o.RestoredDisks
 	s.StaleAnswers += o.StaleAnswers

@@ -22,6 +22,8 @@ type voter struct {
 	run        string // identifies this process run
 	beatCount  uint64 // heartbeats sent in this run
 
+	confirmations failover.Confirmations
+
 	provenAt map[string]failover.Mono // when each peer was last proven dead
 	// acked is the active whose heartbeat this voter last acked, and when. The model uses it to
 	// check votes (R14).
@@ -240,7 +242,8 @@ func (v *voter) beat() {
 		if s.lost(p.n.id, o.id) {
 			continue
 		}
-		b, sent, connected := v.nextHeartbeat(), p.n.clock(), p.n.connected()
+		b, connected := v.nextHeartbeat(), p.n.connected()
+		sent := sentBeat{at: p.n.clock(), covers: v.confirmations.Issued()}
 		s.after(s.delay(), nil, func() {
 			q := o.proc
 			if q == nil || q.voter == nil {
@@ -255,8 +258,14 @@ func (v *voter) beat() {
 	}
 }
 
+// sentBeat is what the sender of a heartbeat notes about it.
+type sentBeat struct {
+	at     failover.Mono
+	covers failover.Ticket
+}
+
 // answer handles a heartbeat and sends the reply.
-func (v *voter) answer(from *voter, b failover.Beat, sent failover.Mono, connected func() bool) {
+func (v *voter) answer(from *voter, b failover.Beat, sent sentBeat, connected func() bool) {
 	p, s := v.p, v.p.s
 	v.receiveHeartbeat(b)
 	if p.dead {
@@ -351,18 +360,20 @@ func (v *voter) ack(w peerState) beatAck {
 }
 
 // receiveAck processes a peer's reply to a heartbeat and extends the lease.
-func (v *voter) receiveAck(peer string, a beatAck, sent failover.Mono) {
+func (v *voter) receiveAck(peer string, a beatAck, sent sentBeat) {
 	p := v.p
 	if a.epoch > p.fence.Epoch() {
 		p.observe(epochState{epoch: a.epoch, holder: a.holder})
 	}
 	if a.covers != 0 {
-		support := failover.Support{Epoch: a.epoch, Sent: sent, For: a.length}
+		support := failover.Support{Epoch: a.epoch, Sent: sent.at, For: a.length}
 		p.leases.ledger.Covered(peer, a.covers, support)
 	}
 	if a.supports && !p.dead {
 		p.configureLease()
-		v.lease.Acked(peer, failover.Support{Epoch: a.epoch, Sent: sent, For: a.length, Of: a.of, Left: a.left}, p.n.clock())
+		support := failover.Support{Epoch: a.epoch, Sent: sent.at, For: a.length, Of: a.of, Left: a.left}
+		v.lease.Acked(peer, support, p.n.clock())
+		v.receiveConfirmation(peer, a.epoch, sent.covers)
 		p.markMembershipKnown()
 	}
 }

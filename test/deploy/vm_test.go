@@ -94,12 +94,11 @@ func TestVMFailover(t *testing.T) {
 	})
 }
 
-// startGuestCluster follows the manual, which asks for confirmed reads on virtual machines. The
-// timeouts are about four times their defaults.
+// startGuestCluster follows the manual. The timeouts are about four times their defaults.
 func startGuestCluster(t *testing.T, guests []*qemu.Guest) *guestCluster {
 	c := &guestCluster{t: t, dir: t.TempDir(), guests: guests, readers: map[*qemu.Guest]*reader{}}
 	shell(t, c.dir, `replctl init shop a=10.77.0.1 b=10.77.0.2 c=10.77.0.3 --forward-port 6380
-		sed -i '/^failover:/d; s/^client:/&\n  reads: confirmed/' shop/?/repld.yml
+		sed -i '/^failover:/d' shop/?/repld.yml
 		tee -a shop/?/repld.yml <<-END
 			sync: {policy: block}
 			heartbeat: {interval: 400ms, suspect: 2s, epochs: 1s, pause: 1600ms}

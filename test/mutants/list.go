@@ -63,6 +63,7 @@ func List() []Mutant {
 		gateMutants, networkMutants, timeMutants, targetMutants, progressMutants, standbyLeaseMutants,
 		backgroundMutants, historyMutants, forwardMutants, importMutants, luaMutants, operatorMutants,
 		promotionMutants, userMutants, connectionMutants, reshardMutants, copyMutants, healthMutants,
+		confirmationMutants,
 	} {
 		all = append(all, part...)
 	}

@@ -11,11 +11,12 @@ import (
 	"repld/wal"
 )
 
-// Lease is the active's lease for linearizable reads (R14). While it is valid, a read needs only a
-// clock check, with no disk access or round trip.
+// Lease is the active's lease (R14). Checking it needs only a clock, with no disk access or round
+// trip. It keeps the epoch and the quorum of its [Confirmer] up to date.
 type Lease struct {
-	clock    func() failover.Mono
-	settings func() LeaseSettings // returns the current settings
+	clock     func() failover.Mono
+	settings  func() LeaseSettings // returns the current settings
+	confirmer *Confirmer
 
 	span    atomic.Pointer[leaseSpan] // copy of mu.lease.Span for lock-free reads
 	waiters atomic.Int32
@@ -38,8 +39,11 @@ type LeaseSettings struct {
 // leaseSpan is the validity period returned by failover.ReadLease.Span.
 type leaseSpan struct{ from, until failover.Mono }
 
-func NewLease(o failover.LeaseOptions, clock func() failover.Mono, settings func() LeaseSettings) *Lease {
-	l := &Lease{clock: clock, settings: settings}
+// NewLease returns the lease of a node that has not been active yet.
+func NewLease(
+	o failover.LeaseOptions, clock func() failover.Mono, settings func() LeaseSettings, confirmer *Confirmer,
+) *Lease {
+	l := &Lease{clock: clock, settings: settings, confirmer: confirmer}
 	l.mu.lease = failover.NewReadLease(o)
 	l.span.Store(new(leaseSpan))
 	return l
@@ -48,7 +52,6 @@ func NewLease(o failover.LeaseOptions, clock func() failover.Mono, settings func
 // change applies the current settings to the lease, calls f, and publishes the new span.
 func (l *Lease) change(f func(lease *failover.ReadLease, now failover.Mono)) {
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	t := l.settings()
 	if t.Voters != nil {
 		l.mu.lease.Voters(t.Voters, l.clock())
@@ -62,6 +65,9 @@ func (l *Lease) change(f func(lease *failover.ReadLease, now failover.Mono)) {
 		close(l.mu.moved)
 		l.mu.moved = nil
 	}
+	finish := l.confirmer.follow(l.mu.lease.Quorum())
+	l.mu.Unlock()
+	finish()
 }
 
 // OnEpochGranted starts the epoch that answers granted to node. The answers report how long earlier
@@ -103,29 +109,12 @@ func (l *Lease) Live() bool {
 // ExpiresAt returns when the lease expires unless it is renewed.
 func (l *Lease) ExpiresAt() failover.Mono { return l.span.Load().until }
 
+// Awaited reports whether a caller is waiting for the lease or for a confirmation.
+func (l *Lease) Awaited() bool { return l.waiters.Load() > 0 || l.confirmer.LastWaiting() != 0 }
+
 // Wait waits up to limit for a valid lease and reports whether it got one. It stops early if ok
 // returns false.
 func (l *Lease) Wait(ctx context.Context, limit time.Duration, ok func() bool) bool {
-	return l.await(ctx, limit, l.Live, ok)
-}
-
-// AwaitFreshAcks is like Wait, but requires acks of heartbeats sent after the call. It calls ask to
-// send them.
-func (l *Lease) AwaitFreshAcks(ctx context.Context, limit time.Duration, ok func() bool, ask func()) bool {
-	now := l.clock()
-	ask()
-	return l.await(ctx, limit, func() bool {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return l.Live() && l.mu.lease.Confirmed() > now
-	}, ok)
-}
-
-// Awaited reports whether a caller is waiting for the lease.
-func (l *Lease) Awaited() bool { return l.waiters.Load() > 0 }
-
-// await waits up to limit for done to return true. It stops early if ok returns false.
-func (l *Lease) await(ctx context.Context, limit time.Duration, done, ok func() bool) bool {
 	l.waiters.Add(1)
 	defer l.waiters.Add(-1)
 	deadline := time.NewTimer(limit)
@@ -137,7 +126,7 @@ func (l *Lease) await(ctx context.Context, limit time.Duration, done, ok func() 
 		}
 		moved := l.mu.moved
 		l.mu.Unlock()
-		if done() {
+		if l.Live() {
 			return true
 		}
 		poll := time.NewTimer(limit / 10) // ok can change without a notification

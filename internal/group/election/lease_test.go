@@ -12,7 +12,8 @@ import (
 // controls.
 func newTestLease(now *failover.Mono) *Lease {
 	l := NewLease(failover.LeaseOptions{Voters: []string{"b", "c"}, Majority: true, Length: 1000, Margin: 100},
-		func() failover.Mono { return *now }, func() LeaseSettings { return LeaseSettings{Majority: true} })
+		func() failover.Mono { return *now }, func() LeaseSettings { return LeaseSettings{Majority: true} },
+		NewConfirmer(ConfirmerOptions{}))
 	l.BeginEpoch(2, wal.SyncSet{Version: 1, Members: []string{"b", "c"}, K: 1})
 	return l
 }

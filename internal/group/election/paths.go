@@ -65,11 +65,12 @@ func (v *Voter) paths() (all []heartbeat.Path, changed <-chan struct{}) {
 	return all, changed
 }
 
-func (v *Voter) dial(ctx context.Context, to heartbeat.Path) (net.Conn, error) {
+func (v *Voter) dial(ctx context.Context, to heartbeat.Path) (net.Conn, int, error) {
 	if v.o.Members.Get().IsOut(to.Peer) {
-		return nil, errors.New("it was removed from the cluster")
+		return nil, 0, errors.New("it was removed from the cluster")
 	}
-	return v.o.Mesh.DialAt(ctx, to.Peer, LinkHeartbeat, to.Addr)
+	c, peer, err := v.o.Mesh.DialAt(ctx, to.Peer, LinkHeartbeat, to.Addr)
+	return c, peer.Version, err
 }
 
 // RunPathSelection keeps each session on the best path that works, and raises an alarm for each

@@ -74,10 +74,11 @@ type Options struct {
 
 	Mesh         *replicate.Mesh
 	Interval     time.Duration
-	Timeout      time.Duration // see [heartbeat.Options]
-	DialTimeout  time.Duration // see [heartbeat.Options]
-	Proxied      bool          // see [heartbeat.Options]
-	Grants       bool          // see [heartbeat.Ack]
+	Timeout      time.Duration     // see [heartbeat.Options]
+	DialTimeout  time.Duration     // see [heartbeat.Options]
+	Proxied      bool              // see [heartbeat.Options]
+	Grants       bool              // see [heartbeat.Ack]
+	Tickets      heartbeat.Tickets // nil: this node serves no clients
 	Lease        time.Duration
 	Detector     failover.DetectorOptions
 	Clock        func() failover.Mono
@@ -156,6 +157,8 @@ func New(o Options) (v *Voter, err error) {
 		Beat:        v.nextHeartbeat,
 		OnRequest:   v.handleRequest,
 		OnResponse:  v.handleResponse,
+		Confirm:     v.stillSupports,
+		Tickets:     o.Tickets,
 		Lost:        func(peer string) { v.PostEvent(failover.LinkLost{Node: peer}) },
 		Refused: func(peer string) {
 			v.peerStates.of(peer).refused.Store(int64(o.Clock()))
@@ -386,7 +389,7 @@ func (v *Voter) handleRequest(peer string, r heartbeat.Request) heartbeat.Respon
 	if r.Poll != nil {
 		p := *r.Poll
 		p.Candidate = peer
-		vote := failover.Vote{Reason: v.refusalReason(r.Beat)}
+		vote := failover.Vote{Reason: v.refusalReason(&r.Beat)}
 		if vote.Reason == "" {
 			vote = v.decideVote(p)
 		}
@@ -417,11 +420,7 @@ func (v *Voter) ackHeartbeat(b failover.Beat) heartbeat.Ack {
 	v.promise.Lock()
 	defer v.promise.Unlock()
 	a := v.ackWithoutSupport()
-	if v.refusalReason(b) != "" {
-		return a
-	}
-	serves := (b.Role == failover.RoleActive || b.Role == failover.RoleCandidate) && b.Holder == b.Node
-	if !serves || a.Epoch != b.Epoch || a.Holder != b.Node {
+	if !v.maySupport(b.Node, &b, a) {
 		return a
 	}
 	now := v.o.Clock()
@@ -436,6 +435,19 @@ func (v *Voter) ackHeartbeat(b failover.Beat) heartbeat.Ack {
 	return a
 }
 
+// maySupport reports whether b comes from the holder of the epoch in own, and the membership lets
+// this node support it.
+func (v *Voter) maySupport(sender string, b *failover.Beat, own heartbeat.Ack) bool {
+	serves := (b.Role == failover.RoleActive || b.Role == failover.RoleCandidate) && b.Holder == sender
+	return serves && own.Epoch == b.Epoch && own.Holder == sender && v.refusalReason(b) == ""
+}
+
+// stillSupports answers a request for a confirmation (R14). It promises nothing, so it needs no
+// lock: a candidate gets its grant only after the fence shows the new epoch.
+func (v *Voter) stillSupports(peer string, b *failover.Beat) bool {
+	return v.maySupport(peer, b, v.ackWithoutSupport())
+}
+
 func (v *Voter) ackWithoutSupport() heartbeat.Ack {
 	epoch, holder := v.o.Node.CurrentEpoch()
 	return heartbeat.Ack{Epoch: epoch, Holder: holder, Grants: v.o.Grants}
@@ -443,7 +455,7 @@ func (v *Voter) ackWithoutSupport() heartbeat.Ack {
 
 // refusalReason returns why the membership forbids this node to support the sender of b, or "" if
 // it does not (R16).
-func (v *Voter) refusalReason(b failover.Beat) string {
+func (v *Voter) refusalReason(b *failover.Beat) string {
 	m := v.o.Members
 	// A paused sender does not poll, and needs this node only as a member of its sync set. Beside a
 	// dead voter, a new data directory never gets its vote, and would keep that active from
@@ -465,19 +477,20 @@ func (v *Voter) OutstandingLease(epoch wal.Epoch) (of string, left failover.Mono
 	return v.promise.Left(epoch, v.o.Clock())
 }
 
-// handleResponse processes a peer's response.
-func (v *Voter) handleResponse(peer string, r heartbeat.Response, sent failover.Mono, _ bool) {
+// handleResponse processes a peer's response, and reports whether it supports this node.
+func (v *Voter) handleResponse(peer string, r heartbeat.Response, sent failover.Mono) bool {
 	r.Beat.Node = peer
 	if v.disconnectIfForeign(r.Beat) {
-		return
+		return false
 	}
 	v.recordAnswer(peer, r.Ack, sent)
 	v.Clocks.Observe(peer, r.Beat.At, sent)
 	if _, saved := v.receive(r.Beat); !saved {
-		return // the ack counts as lost
+		return false // the ack counts as lost
 	}
 	v.o.Members.enableVoteIfKnown(v.peers, v.EachLastHeartbeat)
 	v.o.Node.OnAck(peer, r.Ack, sent)
+	return r.Ack.Supports
 }
 
 // peers returns the peers that have not been removed.
@@ -493,6 +506,12 @@ func (v *Voter) RunID() string { return v.sequencer.run }
 func (v *Voter) SendHeartbeatsNow() {
 	v.o.Quiescence.Wake()
 	v.agent.SendNow()
+}
+
+// AskToConfirm wakes the group, and asks the peers to confirm the tickets that are waiting.
+func (v *Voter) AskToConfirm() {
+	v.o.Quiescence.Wake()
+	v.agent.AskToConfirm()
 }
 
 // RunHeartbeats sends heartbeats until ctx ends.

@@ -15,9 +15,10 @@ import (
 	"repld/failover"
 	"repld/internal/base/quiesce"
 	"repld/internal/base/workers"
+	"repld/wal"
 )
 
-// Options configure an Agent. All functions except HasSession are required.
+// Options configure an Agent. All functions except HasSession and Confirm are required.
 type Options struct {
 	// The channel is closed when the paths change.
 	Peers func() ([]Path, <-chan struct{})
@@ -27,16 +28,22 @@ type Options struct {
 	Timeout time.Duration
 	// Limits Dial; default Timeout.
 	DialTimeout time.Duration
-	// Includes the node handshake.
-	Dial func(ctx context.Context, to Path) (net.Conn, error)
+	// Includes the node handshake, and returns the protocol version that it has agreed on.
+	Dial func(ctx context.Context, to Path) (c net.Conn, version int, err error)
 	// Returns this node's current state.
 	Beat  func() failover.Beat
 	Clock func() failover.Mono // the lease clock
 	// OnRequest returns the response to a peer's request. The Agent fills in Seq. It must not block
 	// for long.
 	OnRequest func(peer string, r Request) Response
-	// OnResponse receives a peer's response to the request that was sent at sent.
-	OnResponse func(peer string, r Response, sent failover.Mono, poll bool)
+	// OnResponse receives a peer's response to the request that was sent at sent. It reports
+	// whether that counts as support for this node.
+	OnResponse func(peer string, r Response, sent failover.Mono) (supports bool)
+	// Confirm reports whether this node would still support a peer's heartbeat that it has
+	// supported. It must not wait for the disk. Default: it would not.
+	Confirm func(peer string, b *failover.Beat) bool
+	// The requests for which the peers confirm this node's epoch; default: none.
+	Tickets Tickets
 	// Called when the peer closes or resets a connection.
 	Lost func(peer string)
 	// Called when the peer's host refuses a connection, and all others with the peer have ended.
@@ -66,6 +73,12 @@ func (o *Options) EnsureDefaults() {
 	if o.HasSession == nil {
 		o.HasSession = func(string) bool { return false }
 	}
+	if o.Confirm == nil {
+		o.Confirm = func(string, *failover.Beat) bool { return false }
+	}
+	if o.Tickets == nil {
+		o.Tickets = noTickets{}
+	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -81,8 +94,9 @@ func (o *Options) Validate() error {
 
 // Agent sends heartbeats to all peers and answers theirs.
 type Agent struct {
-	o     Options
-	links atomic.Pointer[map[string]peerLinks] // replaced by Run
+	o        Options
+	links    atomic.Pointer[map[string]peerLinks] // replaced by Run
+	allLinks atomic.Pointer[[]*link]              // the same links
 	// Links in a rotation, while the group is quiesced.
 	rotating []*link
 	inbound  connCounts // connections in Serve
@@ -97,6 +111,8 @@ type link struct {
 	refused      atomic.Bool       // the last dial was refused
 	kick         chan struct{}     // capacity 1: send a heartbeat now
 	polls        chan *pollRequest // capacity 1: send a poll
+	ask          chan struct{}     // capacity 1: send a request for a confirmation
+	mayAsk       atomic.Bool       // the peer supports this node, and has answered the last one
 	slot         rotationSlot
 }
 
@@ -128,7 +144,7 @@ func (a *Agent) Run(ctx context.Context) error {
 
 // SendNow sends a heartbeat to all peers immediately. Call it when this node's state changes.
 func (a *Agent) SendNow() {
-	for l := range a.eachLink {
+	for _, l := range *a.allLinks.Load() {
 		l.triggerHeartbeat()
 	}
 }
@@ -159,30 +175,49 @@ func (a *Agent) Serve(peer string, c net.Conn) {
 	a.inbound.add(peer, 1)
 	defer a.inbound.add(peer, -1)
 	setLowDelay(c)
+	if closedByPeer(a.serve(peer, c)) {
+		a.o.Lost(peer)
+	}
+}
+
+func (a *Agent) serve(peer string, c net.Conn) error {
 	var in, out membersDedup
 	var from requests
 	var to responses
-	for timeout := 2 * a.o.Timeout; ; {
-		_ = c.SetReadDeadline(time.Now().Add(timeout))
-		q, err := from.read(c)
-		if err != nil {
-			if closedByPeer(err) {
-				a.o.Lost(peer)
-			}
-			return
-		}
-		if timeout = 2 * a.o.Timeout; q.Beat.Doze {
+	var answer confirmAnswer
+	var last Request   // the last heartbeat
+	var supported bool // this node has supported it
+	for {
+		timeout := 2 * a.o.Timeout
+		if last.Beat.Doze {
 			timeout += 2 * QuiescedIntervals * a.o.Interval
 		}
-		in.restore(&q.Beat, q.Same)
-		r := a.o.OnRequest(peer, q)
-		r.Seq, r.Same = q.Seq, out.strip(&r.Beat)
+		_ = c.SetReadDeadline(time.Now().Add(timeout))
+		body, err := from.readBody(c)
+		if err != nil {
+			return err
+		}
+		if len(body) == confirmRequestLen {
+			var epoch wal.Epoch
+			if supported && a.o.Confirm(peer, &last.Beat) {
+				epoch = last.Beat.Epoch
+			}
+			_ = c.SetWriteDeadline(time.Now().Add(a.o.Timeout))
+			if err := answer.write(c, epoch); err != nil {
+				return err
+			}
+			continue
+		}
+		if last, err = from.decode(); err != nil {
+			return err
+		}
+		in.restore(&last.Beat, last.Same)
+		r := a.o.OnRequest(peer, last)
+		supported = r.Ack.Supports
+		r.Seq, r.Same = last.Seq, out.strip(&r.Beat)
 		_ = c.SetWriteDeadline(time.Now().Add(a.o.Timeout))
 		if err := to.write(c, r); err != nil {
-			if closedByPeer(err) {
-				a.o.Lost(peer)
-			}
-			return
+			return err
 		}
 	}
 }
@@ -197,10 +232,11 @@ func (l *link) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		o.Quiescence.Wake() // a group must not quiesce while a link is down
 		began := time.Now()
-		c, err := l.dial(ctx)
+		c, version, err := l.dial(ctx)
 		l.refused.Store(isConnRefused(err))
 		if err == nil {
-			err = l.sendLoop(ctx, c)
+			err = l.sendLoop(ctx, c, version)
+			l.mayAsk.Store(false)
 			_ = c.Close()
 			if o.Quiescence.Wake(); ctx.Err() != nil {
 				return
@@ -228,7 +264,7 @@ func (l *link) run(ctx context.Context) {
 	}
 }
 
-func (l *link) dial(ctx context.Context) (net.Conn, error) {
+func (l *link) dial(ctx context.Context) (net.Conn, int, error) {
 	ctx, cancel := context.WithTimeout(ctx, l.agent.o.DialTimeout)
 	defer cancel()
 	return l.agent.o.Dial(ctx, l.to)
@@ -253,17 +289,20 @@ func (l *link) backoff(ctx context.Context, d time.Duration) {
 // pendingRequests holds the requests that have no response yet.
 type pendingRequests struct {
 	sync.Mutex
-	sent map[uint64]sentRequest
+	sent  map[uint64]sentRequest
+	asked []failover.Ticket // what each request for a confirmation covers, oldest first
 }
 
 type sentRequest struct {
-	at   failover.Mono
-	poll *pollRequest
+	at     failover.Mono
+	poll   *pollRequest
+	covers failover.Ticket // the last ticket that was waiting before it was sent
+	asked  bool            // it is in place of a request for a confirmation
 }
 
-// sendLoop sends heartbeats and polls on c until the connection ends. A second goroutine reads the
-// responses.
-func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
+// sendLoop sends heartbeats, polls and requests for confirmations on c until the connection ends. A
+// second goroutine reads the responses.
+func (l *link) sendLoop(ctx context.Context, c net.Conn, version int) error {
 	o := l.agent.o
 	setLowDelay(c)
 	p := &pendingRequests{sent: map[uint64]sentRequest{}}
@@ -289,30 +328,48 @@ func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 	var seq uint64
 	var out membersDedup
 	var to requests
-	var poll *pollRequest // dequeued; sent with the next request
-	for {
+	sendHeartbeat := func(s sentRequest) error {
 		seq++
 		q := Request{Seq: seq, Beat: o.Beat()}
 		q.Same = out.strip(&q.Beat)
-		if poll != nil {
-			q.Poll = &poll.poll
+		if s.poll != nil {
+			q.Poll = &s.poll.poll
 		}
+		// Take both before sending: the lease is measured from that time, and the response says
+		// nothing about later tickets.
+		s.at, s.covers = o.Clock(), o.Tickets.LastWaiting()
 		p.Lock()
 		if len(p.sent) == 0 {
 			_ = c.SetReadDeadline(time.Now().Add(o.Timeout))
 		}
-		// Take the time before sending, because the lease is measured from it.
-		p.sent[seq] = sentRequest{at: o.Clock(), poll: poll}
+		p.sent[seq] = s
 		p.Unlock()
 		_ = c.SetWriteDeadline(time.Now().Add(o.Timeout))
-		if err := to.write(c, q); err != nil {
-			return fail(fmt.Errorf("send heartbeat: %w", err))
+		return to.write(c, q)
+	}
+	askToConfirm := func() error {
+		if version < confirmVersion {
+			return sendHeartbeat(sentRequest{asked: true})
 		}
-		poll = nil
+		covers := o.Tickets.LastWaiting()
+		p.Lock()
+		p.asked = append(p.asked, covers)
+		p.Unlock()
+		_ = c.SetWriteDeadline(time.Now().Add(o.Timeout))
+		_, err := c.Write(confirmRequest)
+		return err
+	}
+	err := sendHeartbeat(sentRequest{})
+	for err == nil {
 		select {
 		case <-t.C:
+			err = sendHeartbeat(sentRequest{})
 		case <-l.kick:
-		case poll = <-l.polls:
+			err = sendHeartbeat(sentRequest{})
+		case poll := <-l.polls:
+			err = sendHeartbeat(sentRequest{poll: poll})
+		case <-l.ask:
+			err = askToConfirm()
 		case err := <-readErr:
 			readErr <- err
 			return fail(err)
@@ -320,6 +377,7 @@ func (l *link) sendLoop(ctx context.Context, c net.Conn) error {
 			return fail(ctx.Err())
 		}
 	}
+	return fail(fmt.Errorf("send heartbeat: %w", err))
 }
 
 // receiveLoop reads the responses on a link.
@@ -327,8 +385,19 @@ func (l *link) receiveLoop(c net.Conn, p *pendingRequests) error {
 	o := l.agent.o
 	var in membersDedup
 	var from responses
+	confirmations := confirmState{link: l}
 	for {
-		r, err := from.read(c)
+		body, err := from.readBody(c)
+		if err != nil {
+			return err
+		}
+		if len(body) == confirmAnswerLen {
+			if err := confirmations.onAnswer(body, p); err != nil {
+				return err
+			}
+			continue
+		}
+		r, err := from.decode()
 		if err != nil {
 			return err
 		}
@@ -344,7 +413,7 @@ func (l *link) receiveLoop(c net.Conn, p *pendingRequests) error {
 		// Cap the time: a response that was buffered during a process pause does not show that the
 		// peer is alive now.
 		l.slot.recordResponse(min(l.lastResponse.Load(), int64(s.at)+int64(maxMissedTicks*o.Interval)))
-		o.OnResponse(l.peer, r, s.at, s.poll != nil)
+		confirmations.onResponse(s, r.Ack.Epoch, o.OnResponse(l.peer, r, s.at))
 		if s.poll != nil {
 			s.poll.done(r.Vote)
 		}

@@ -80,7 +80,10 @@ func newTestNetwork(t *testing.T, ctx context.Context, names ...string) *testNet
 		var err error
 		s.agent, err = NewAgent(Options{
 			Peers: func() ([]Path, <-chan struct{}) { return peers, nil },
-			Dial:  func(ctx context.Context, p Path) (net.Conn, error) { return f.dial(ctx, n, p.Peer) },
+			Dial: func(ctx context.Context, p Path) (net.Conn, int, error) {
+				c, err := f.dial(ctx, n, p.Peer)
+				return c, confirmVersion, err
+			},
 			Beat:  func() failover.Beat { return failover.Beat{Node: n} },
 			Clock: func() failover.Mono { return failover.Mono(time.Since(began)) },
 			OnRequest: func(_ string, r Request) Response {
@@ -91,9 +94,12 @@ func newTestNetwork(t *testing.T, ctx context.Context, names ...string) *testNet
 				}
 				return out
 			},
-			OnResponse: func(_ string, r Response, _ failover.Mono, _ bool) { s.answered <- r },
-			Lost:       func(string) { s.lost.Add(1) },
-			Refused:    func(string) { s.refused.Add(1) },
+			OnResponse: func(_ string, r Response, _ failover.Mono) bool {
+				s.answered <- r
+				return false
+			},
+			Lost:    func(string) { s.lost.Add(1) },
+			Refused: func(string) { s.refused.Add(1) },
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -120,17 +120,21 @@ func (c *codec[M, P]) write(w io.Writer, m M) error {
 	return err
 }
 
-func (c *codec[M, P]) read(r io.Reader) (m M, err error) {
+// readBody reads the next message. The result is valid until the next call.
+func (c *codec[M, P]) readBody(r io.Reader) ([]byte, error) {
 	if err := c.readFull(r, 4); err != nil {
-		return m, err
+		return nil, err
 	}
 	size := binary.LittleEndian.Uint32(c.buf)
 	if size > maxMessage {
-		return m, errTooLong(int(size))
+		return nil, errTooLong(int(size))
 	}
-	if err := c.readFull(r, int(size)); err != nil {
-		return m, err
-	}
+	err := c.readFull(r, int(size))
+	return c.buf, err
+}
+
+// decode decodes the message that readBody has returned.
+func (c *codec[M, P]) decode() (m M, err error) {
 	if n, ok := c.template.match(c.buf); ok {
 		c.next = c.last
 		P(&c.next).swapCounters(n)

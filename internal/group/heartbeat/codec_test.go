@@ -3,6 +3,7 @@ package heartbeat
 import (
 	"bytes"
 	"encoding/json"
+	"io"
 	"reflect"
 	"testing"
 
@@ -60,4 +61,12 @@ func TestRepeatedHeartbeatDoesNotAllocate(t *testing.T) {
 	}); n > 0 {
 		t.Errorf("%v allocations a beat", n)
 	}
+}
+
+// read reads and decodes one message.
+func (c *codec[M, P]) read(r io.Reader) (m M, err error) {
+	if _, err := c.readBody(r); err != nil {
+		return m, err
+	}
+	return c.decode()
 }

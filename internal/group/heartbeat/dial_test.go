@@ -13,12 +13,12 @@ import (
 func TestDialHasItsOwnTimeout(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		o := Options{Timeout: time.Second, DialTimeout: 2 * time.Second}
-		o.Dial = func(ctx context.Context, _ Path) (net.Conn, error) {
+		o.Dial = func(ctx context.Context, _ Path) (net.Conn, int, error) {
 			<-ctx.Done()
-			return nil, ctx.Err()
+			return nil, 0, ctx.Err()
 		}
 		l, began := &link{agent: &Agent{o: o}}, time.Now()
-		if _, err := l.dial(t.Context()); err == nil || time.Since(began) != o.DialTimeout {
+		if _, _, err := l.dial(t.Context()); err == nil || time.Since(began) != o.DialTimeout {
 			t.Errorf("the dial ended after %v: %v", time.Since(began), err)
 		}
 	})

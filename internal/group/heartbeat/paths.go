@@ -20,7 +20,10 @@ func (a *Agent) reconcileLinks() (all []*link, changed <-chan struct{}) {
 	named, changed := a.o.Peers()
 	next := map[string]peerLinks{}
 	for _, to := range named {
-		l := &link{agent: a, peer: to.Peer, to: to, kick: make(chan struct{}, 1), polls: make(chan *pollRequest, 1)}
+		l := &link{
+			agent: a, peer: to.Peer, to: to,
+			kick: make(chan struct{}, 1), polls: make(chan *pollRequest, 1), ask: make(chan struct{}, 1),
+		}
 		for _, old := range a.linksTo(to.Peer) {
 			if old.to == to {
 				l = old
@@ -29,17 +32,8 @@ func (a *Agent) reconcileLinks() (all []*link, changed <-chan struct{}) {
 		all, next[to.Peer] = append(all, l), append(next[to.Peer], l)
 	}
 	a.links.Store(&next)
+	a.allLinks.Store(new(slices.Clone(all)))
 	return all, changed
-}
-
-func (a *Agent) eachLink(yield func(*link) bool) {
-	for _, all := range *a.links.Load() {
-		for _, l := range all {
-			if !yield(l) {
-				return
-			}
-		}
-	}
 }
 
 // freshest returns the link with the most recent response.

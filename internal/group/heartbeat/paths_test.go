@@ -20,11 +20,11 @@ func TestRefusalOnOnePathIsIgnored(t *testing.T) {
 		a := f.sites["a"]
 		o := a.agent.o
 		o.Peers = func() ([]Path, <-chan struct{}) { return []Path{{"b", "closed"}, {"b", "open"}}, nil }
-		o.Dial = func(ctx context.Context, to Path) (net.Conn, error) {
+		o.Dial = func(ctx context.Context, to Path) (net.Conn, int, error) {
 			if to.Addr == "closed" {
-				return nil, syscall.ECONNREFUSED
+				return nil, 0, syscall.ECONNREFUSED
 			}
-			return f.dial(ctx, "a", to.Peer)
+			return a.agent.o.Dial(ctx, to)
 		}
 		agent, err := NewAgent(o)
 		if err != nil {
@@ -61,12 +61,12 @@ func TestRefusalAtNewAddressIsIgnored(t *testing.T) {
 			}
 		}
 		var tried atomic.Bool
-		o.Dial = func(ctx context.Context, to Path) (net.Conn, error) {
+		o.Dial = func(ctx context.Context, to Path) (net.Conn, int, error) {
 			if to.Addr == "old" {
 				return a.agent.o.Dial(ctx, to)
 			}
 			tried.Store(true)
-			return nil, syscall.ECONNREFUSED
+			return nil, 0, syscall.ECONNREFUSED
 		}
 		agent, err := NewAgent(o)
 		if err != nil {

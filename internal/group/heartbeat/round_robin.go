@@ -162,7 +162,7 @@ func (a *Agent) setQuiesced(on bool) {
 	}
 	a.rotating = nil
 	if on {
-		a.rotating = slices.Collect(a.eachLink)
+		a.rotating = slices.Clone(*a.allLinks.Load())
 	}
 	for _, l := range a.rotating {
 		a.o.RoundRobin.join(l)

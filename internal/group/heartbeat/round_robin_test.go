@@ -84,7 +84,7 @@ func TestResponseAfterProcessPause(t *testing.T) {
 		l := &link{agent: &Agent{o: Options{
 			Interval:   interval,
 			Clock:      func() failover.Mono { return sent + failover.Mono(tt.readAfter) },
-			OnResponse: func(string, Response, failover.Mono, bool) {},
+			OnResponse: func(string, Response, failover.Mono) bool { return false },
 		}}}
 		l.slot.rotation.Store(new(rotation))
 		var wire bytes.Buffer

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"repld/internal/base/quiesce"
-	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
@@ -15,8 +14,11 @@ import (
 // that a script that holds the sequencer's lock for seconds delays neither the applier nor the
 // replies to earlier writes.
 type replyQueue struct {
-	applied func() wal.LSN // returns the applied LSN
-	limit   int64          // bytes of records that may be in the log and not yet applied
+	applied   func() wal.LSN // returns the applied LSN
+	limit     int64          // bytes of records that may be in the log and not yet applied
+	confirmer Confirmer      // nil: no submission waits for a confirmation
+
+	unanswered atomic.Int64 // waiters that are in the queue, or wait for a confirmation
 
 	// These two fields are written with mu held.
 	finished atomic.Uint64 // all submissions up to this LSN have their reply
@@ -42,16 +44,21 @@ type inflightWrite struct {
 // waiter is a submission whose reply waits until lsn, the last record that it read or wrote, is
 // applied.
 type waiter struct {
-	lsn   wal.LSN
-	since uint64 // value of sweeps when the wait began
-	done  func(wal.LSN, error)
+	lsn    wal.LSN
+	since  uint64 // value of sweeps when the wait began
+	done   func(wal.LSN, error)
+	epoch  wal.Epoch
+	ended  error // why a blocked command has stopped waiting; nil for all others
+	client bool  // its reply goes to a client
+	wrote  bool  // it has appended a record itself
 }
 
 // enqueue adds the records and the waiters of one evaluation, in LSN order. The applier runs
 // concurrently and may already have passed their LSNs, in which case it will not revisit them.
-// enqueue returns such waiters, and the caller must notify them. A record that is merely applied
+// enqueue returns such waiters, and the caller must answer them. A record that is merely applied
 // does not count as passed, because its events and invalidations may still be unsent.
 func (a *replyQueue) enqueue(wrote inflightWrite, all []waiter) (ready []waiter) {
+	a.unanswered.Add(int64(len(all)))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if uint64(wrote.lsn) > a.finished.Load() {
@@ -85,7 +92,7 @@ func (a *replyQueue) replyUpTo(lsn wal.LSN) {
 	a.mu.flight = append(a.mu.flight[:0], a.mu.flight[f:]...)
 	a.signalCapacityLocked()
 	a.mu.Unlock()
-	notifyWaiters(a.done, nil)
+	a.answer(a.done)
 }
 
 // beginEpoch starts an epoch. The log may have been truncated since this node's previous one.
@@ -105,12 +112,8 @@ func (a *replyQueue) endEpoch() (lost []waiter) {
 	return lost
 }
 
-// empty reports whether there are no waiters.
-func (a *replyQueue) empty() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.mu.waiting) == 0
-}
+// empty reports whether all waiters have their reply.
+func (a *replyQueue) empty() bool { return a.unanswered.Load() == 0 }
 
 // sweepInterval is the resolution of the commit timeout.
 const sweepInterval = 100 * time.Millisecond
@@ -137,7 +140,7 @@ func (a *replyQueue) timeOutWaiters(ctx context.Context, limit time.Duration, qu
 		}
 		late = a.takeLocked(late, n)
 		a.mu.Unlock()
-		notifyWaiters(late, backend.ErrUnknown)
+		a.fail(late)
 	}
 }
 
@@ -148,14 +151,6 @@ func (a *replyQueue) takeLocked(buf []waiter, n int) []waiter {
 	clear(a.mu.waiting[rest:])
 	a.mu.waiting = a.mu.waiting[:rest]
 	return buf
-}
-
-// notifyWaiters completes the waiters with err and clears the list. The caller must hold no lock.
-func notifyWaiters(list []waiter, err error) {
-	for _, w := range list {
-		w.done(w.lsn, err)
-	}
-	clear(list)
 }
 
 // hasCapacity reports whether more may be written.

@@ -74,7 +74,9 @@ func (b *sequence) retryBlockedCommands() {
 	}
 	b.serving = true
 	b.s.mu.waits.ServeReady(b, func(w *backend.Waiter) {
-		b.replies = append(b.replies, waiter{lsn: b.s.mu.last, done: w.Done})
+		// The record that has served it was appended after it arrived, so it counts as its own.
+		served := waiter{lsn: b.s.mu.last, done: w.Done, epoch: b.s.mu.epoch, client: true, wrote: true}
+		b.replies = append(b.replies, served)
 	})
 	b.serving = false
 }

@@ -17,6 +17,7 @@ import (
 // Sequencer orders all writes with a single lock. Sessions evaluate their commands under it, on
 // their own goroutines, and the records go directly into the log writer's pending frame.
 // Submissions get their replies in LSN order, once everything that they read or wrote is applied.
+// Those of clients may then wait for the [Confirmer].
 //
 // The lock order is mu, then the lock of the reply queue or the log writer. The applier never
 // blocks on mu.
@@ -110,11 +111,20 @@ func (s *Sequencer) onTouch(db int, key []byte, how kv.TouchKind) {
 func (s *Sequencer) EndWait(w *backend.Waiter, why error) bool {
 	s.mu.Lock()
 	waited := s.mu.waits.Remove(w)
-	s.mu.Unlock()
-	if waited {
-		w.Done(0, why)
+	if !waited || why == backend.ErrWaitCanceled {
+		s.mu.Unlock()
+		if waited {
+			w.Done(0, why)
+		}
+		return waited
 	}
-	return waited
+	// A timeout says that the keys had no data. That is true only if the records that emptied them
+	// commit, and if no other active has filled them.
+	ended := waiter{lsn: s.mu.last, done: w.Done, epoch: s.mu.epoch, ended: why, client: true}
+	ready := s.replies.enqueue(inflightWrite{}, []waiter{ended})
+	s.mu.Unlock()
+	s.replies.answer(ready)
+	return true
 }
 
 // AdmitWrites admits submissions.
@@ -156,7 +166,7 @@ func (s *Sequencer) Stop(refusal error) *wal.Writer {
 	s.mu.gate, s.mu.overlay, s.mu.kept, s.mu.frozen = gateClosed, nil, nil, false
 	s.watches.Invalidate()
 	s.mu.Unlock()
-	notifyWaiters(lost, backend.ErrUnknown)
+	s.replies.fail(lost)
 	for _, waited := range moved {
 		waited.Done(0, backend.ErrNoLongerActive)
 	}
@@ -255,7 +265,7 @@ func (s *Sequencer) submit(ctx context.Context, from source, fn func(backend.Seq
 	case b.blocked:
 		err = nil // the reply goes through its waiter
 	case err == nil:
-		b.replies = append(b.replies, waiter{lsn: last, done: done})
+		b.replies = append(b.replies, waiter{lsn: last, done: done, epoch: s.mu.epoch, client: client, wrote: b.wrote})
 	case b.wrote:
 		err = backend.ErrUnknown // a part of the batch is in the log
 	}
@@ -265,7 +275,7 @@ func (s *Sequencer) submit(ctx context.Context, from source, fn func(backend.Seq
 	b.replies, b.canceled = b.replies[:0], nil
 	s.mu.Unlock()
 	cancelWaits(canceled)
-	notifyWaiters(ready, nil)
+	s.replies.answer(ready)
 	if err != nil {
 		done(last, err)
 	}

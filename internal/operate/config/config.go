@@ -180,7 +180,7 @@ type Client struct {
 	IdleTimeout     time.Duration  `key:"idle_timeout" default:"0s" zero:"ok" doc:"close a connection after this idle time; 0s: never"`
 	MaxBulk         settings.Size  `key:"max_bulk" default:"512MiB" doc:"largest value a client may send"`
 	OutputLimit     settings.Size  `key:"output_limit" default:"auto" doc:"size of unread replies at which a client is disconnected (default: 64MiB more than max_bulk)"`
-	Reads           settings.Reads `key:"reads" default:"linearizable" oneof:"linearizable confirmed local" doc:"read consistency on the active: linearizable needs a valid lease, confirmed checks with the other nodes on each read, local does not check"`
+	Reads           settings.Reads `key:"reads" default:"linearizable" oneof:"linearizable confirmed lease local" doc:"read consistency on the active: linearizable (or confirmed) asks a standby, lease trusts the clocks, local does not check"`
 	Forward         string         `key:"forward" default:"off" oneof:"off on" doc:"on: while this node is a standby, forward commands from the unix socket to the active"`
 	ForwardListen   string         `key:"forward_listen" doc:"host:port for TCP clients whose commands are forwarded while this node is a standby; has the TLS settings and users of tcp (default: none)"`
 	ForwardWait     time.Duration  `key:"forward_wait" default:"10s" doc:"how long a forwarded command, or one of a replicated user, waits for an active"`

@@ -22,12 +22,16 @@ type Reads string
 
 // Values of [Reads].
 const (
-	ReadsLinearizable Reads = "linearizable" // a read needs a valid lease
-	// ReadsConfirmed delays each reply until a majority has acknowledged a heartbeat that was sent
-	// after the request arrived.
-	ReadsConfirmed Reads = "confirmed"
-	ReadsLocal     Reads = "local" // the active answers without a lease
+	// ReadsLinearizable delays a reply that reveals state until other nodes have confirmed the
+	// active's epoch after the request arrived.
+	ReadsLinearizable Reads = "linearizable"
+	ReadsConfirmed    Reads = "confirmed" // another name for linearizable
+	ReadsLease        Reads = "lease"     // a valid lease suffices
+	ReadsLocal        Reads = "local"     // the active answers without a lease
 )
+
+// Confirms reports whether replies wait for a confirmation.
+func (r Reads) Confirms() bool { return r != ReadsLease && r != ReadsLocal }
 
 // Values of [Sync.Policy].
 const (

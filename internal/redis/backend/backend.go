@@ -13,16 +13,25 @@ import (
 // methods are safe for concurrent use.
 type Backend interface {
 	// View returns committed and applied state for reading, or an *Error (LOADING, MASTERDOWN …)
-	// when reads may not be served here. The caller closes it.
+	// when reads may not be served here. The caller closes it. A read for a client must wait for
+	// Confirm first.
 	View(now time.Time) (View, error)
+
+	// NeedsConfirmation reports whether Confirm would have to ask other nodes. It is cheap.
+	NeedsConfirmation() bool
+
+	// Confirm calls done once, with true if other nodes have confirmed since this call that this
+	// node is the active (R14). It gives up after a bounded time, or when the node steps down. It
+	// does not block, and neither must done, which may be called before Confirm returns.
+	Confirm(done func(confirmed bool))
 
 	// Submit runs fn under the sequencer lock on the calling goroutine. fn must not block or panic,
 	// and must only return errors that concern the whole submission. done is called exactly once,
-	// in LSN order, from another goroutine, or by Submit itself, which it is for every refusal.
+	// from another goroutine, or by Submit itself, which it is for every refusal.
 	// The error passed to done is one of:
 	//
-	//   - nil: everything that fn read and wrote is committed and applied. lsn is the last record
-	//     that the submission depends on.
+	//   - nil: everything that fn read and wrote is committed and applied, and is confirmed as by
+	//     Confirm. lsn is the last record that the submission depends on.
 	//   - *Error: the submission was refused. fn did not run, or none of its writes reached
 	//     the log.
 	//   - ErrLockBusy, if ctx is from OnLoop: fn did not run.
@@ -59,7 +68,8 @@ type Backend interface {
 	Unwatch(w *Watcher)
 
 	// EndWait unblocks w and reports whether it was still blocked. If so, w.Done is called with
-	// why. It takes the sequencer lock.
+	// why, once the state that w has seen is committed and confirmed, or else with
+	// ErrWaitUnconfirmed. ErrWaitCanceled is passed on at once. It takes the sequencer lock.
 	EndWait(w *Waiter, why error) bool
 
 	// WaitAcked implements WAIT. It waits until the given number of standbys hold a record durably
@@ -81,6 +91,20 @@ type Backend interface {
 	// Switchover makes the named standby the active, or the best standby if to is "". It returns
 	// when the switchover is complete. It implements FAILOVER.
 	Switchover(ctx context.Context, to string) error
+}
+
+// AwaitConfirmation is like [Backend.Confirm], but waits. It returns an [UnconfirmedError] if the
+// node gets none and is still the active.
+func AwaitConfirmation(b Backend) error {
+	if !b.NeedsConfirmation() {
+		return nil
+	}
+	result := make(chan bool, 1)
+	b.Confirm(func(confirmed bool) { result <- confirmed })
+	if <-result || !b.Active() {
+		return nil
+	}
+	return UnconfirmedError(b.Status().Epoch)
 }
 
 // View is a kv.View of committed state that the reader closes.

@@ -18,6 +18,10 @@ func Errorf(code, format string, args ...any) *Error { return resp.Errorf(code, 
 // ErrUnknown is passed to the done callback of a submission that may or may not be committed (R13).
 var ErrUnknown = errors.New("the outcome of this write is unknown")
 
+// ErrWaitUnconfirmed ends the wait of a blocked command that has taken nothing, if this node cannot
+// show that there was nothing to take (R14).
+var ErrWaitUnconfirmed = errors.New("the end of the wait was not confirmed")
+
 // ErrClosed is returned by Serve after Shutdown or Close.
 var ErrClosed = errors.New("server closed")
 
@@ -31,6 +35,12 @@ func ReadOnlyError(epoch wal.Epoch, active string) *Error {
 func NoStandbyReadsError(epoch wal.Epoch, active string) *Error {
 	return Errorf("MASTERDOWN", "This node is a standby that serves no reads (client.standby_reads is off). %s",
 		referral(epoch, active))
+}
+
+// UnconfirmedError returns the error for a read that [Backend.Confirm] has failed for.
+func UnconfirmedError(epoch wal.Epoch) *Error {
+	return Errorf("MASTERDOWN", "This node is active in epoch %d, but too few voters or synchronous standbys "+
+		"confirmed that for this command. Another node may be active now; see replctl status.", epoch)
 }
 
 // referral tells a client of a standby how to reach the active.

@@ -40,9 +40,10 @@ func (q *coldQueue) offer(c *Conn) bool {
 	}
 }
 
-// queueIfCold passes a cold connection to the workers after a batched read, and reports whether it
-// did. arrived is the size of that batch. The caller must hold c.mu and must have called
-// finishRead, which would otherwise overwrite the poller events that arrive meanwhile.
+// queueIfCold passes a cold connection to the workers after a batched read or a confirmation, and
+// reports whether it did. arrived is the size of that batch. The caller must hold c.mu. After a
+// read it must have called finishRead, which would otherwise overwrite the poller events that
+// arrive meanwhile.
 func (c *Conn) queueIfCold(arrived int) bool {
 	s := c.sched
 	if !c.session.IsCold() || arrived < minColdBatch && len(s.cold.conns) == 0 {
@@ -106,6 +107,6 @@ func (c *Conn) afterColdQueue(out *ioBatch) {
 		c.closeConnAndSession()
 		return
 	}
-	c.runUntilWait(false, out)
+	c.runUntilWait(out)
 	c.finishDeferredClose()
 }

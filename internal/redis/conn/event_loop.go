@@ -98,7 +98,7 @@ func (l *eventLoop) replyLoop() {
 			list, l.mu.posted = l.mu.posted, list[:0]
 			l.mu.Unlock()
 			for i, c := range list {
-				if c.onPosted(out); out.due(maxIOBatchDelay) {
+				if c.onPosted(out, len(list)); out.due(maxIOBatchDelay) {
 					out.run((*Conn).afterWrite)
 				}
 				list[i] = nil

@@ -90,7 +90,7 @@ func (c *Conn) afterRead(out *ioBatch, n int) {
 	defer c.mu.Unlock()
 	defer c.recoverPanic()
 	if c.finishRead() && !c.queueIfCold(n) {
-		c.runUntilWait(false, out)
+		c.runUntilWait(out)
 	}
 	c.finishDeferredClose()
 }
@@ -107,7 +107,7 @@ func (c *Conn) afterWrite() {
 		c.batchRanAt = time.Time{} // the rest leaves later
 	}
 	if c.send() {
-		c.runUntilWait(false, nil)
+		c.runUntilWait(nil)
 	}
 	c.finishDeferredClose()
 }

@@ -96,8 +96,8 @@ func (c *Conn) onReadable(hangup bool, in *ioBatch) {
 }
 
 // onPosted handles a connection that was posted to the loop, for example for a Backend result or a
-// close request. Its replies are added to out.
-func (c *Conn) onPosted(out *ioBatch) {
+// close request, as one of n. Its replies are added to out.
+func (c *Conn) onPosted(out *ioBatch, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	unblockDue := c.unblockDue
@@ -106,7 +106,10 @@ func (c *Conn) onPosted(out *ioBatch) {
 	case phaseWaiting:
 		select {
 		case <-c.session.ResultReady():
-			c.runUntilWait(true, out)
+			// afterColdQueue may close the connection without sending earlier replies.
+			if c.settle() && (len(c.session.Output()) > 0 || !c.queueIfCold(n)) {
+				c.runUntilWait(out)
+			}
 		default:
 		}
 	case phaseIdle:
@@ -115,7 +118,7 @@ func (c *Conn) onPosted(out *ioBatch) {
 			return
 		}
 		if c.session.HasPushRequest() || c.ready {
-			c.runUntilWait(false, out)
+			c.runUntilWait(out)
 			return
 		}
 		if unblockDue {
@@ -163,10 +166,12 @@ func (c *Conn) closeOnShutdownLocked() {
 	for c.phase == phaseWaiting {
 		select {
 		case <-c.session.ResultReady():
-			c.runUntilWait(true, nil)
+			if c.settle() {
+				c.runUntilWait(nil)
+			}
 		default:
 			c.session.AbandonSubmission()
-			c.runUntilWait(false, nil)
+			c.runUntilWait(nil)
 		}
 	}
 	if c.phase == phaseIdle {
@@ -174,18 +179,23 @@ func (c *Conn) closeOnShutdownLocked() {
 	}
 }
 
-// runUntilWait advances the connection until it must wait. The caller must hold c.mu and own the
-// connection. If settle is true, a result from the Backend is ready. Replies are added to out, or
-// sent immediately if out is nil. A panic closes only this connection.
-func (c *Conn) runUntilWait(settle bool, out *ioBatch) {
+// settle passes a result from the Backend to the session. It returns false if that may block, and a
+// dedicated goroutine has taken the connection instead, or if the connection has closed.
+func (c *Conn) settle() bool {
 	defer c.recoverPanic()
-	if settle && !c.session.TrySettleBatch() {
+	if !c.session.TrySettleBatch() {
 		c.detachFromLoop(true)
-		return
+		return false
 	}
-	if settle {
-		c.restartPartialTimer() // the batch may have been blocked for long
-	}
+	c.restartPartialTimer() // the batch may have been blocked for long
+	return true
+}
+
+// runUntilWait advances the connection until it must wait. The caller must hold c.mu and own the
+// connection. Replies are added to out, or sent immediately if out is nil. A panic closes only this
+// connection.
+func (c *Conn) runUntilWait(out *ioBatch) {
+	defer c.recoverPanic()
 	for reads := 0; ; {
 		st := c.session.Step(c.sched.ctx)
 		if st != NeedInput {
@@ -424,7 +434,7 @@ func (c *Conn) serveDedicated(settle bool) {
 	}
 	c.session.SetOnLoop(true)
 	c.ready = true
-	c.runUntilWait(false, nil)
+	c.runUntilWait(nil)
 }
 
 // clearDeadlines clears the read deadline, because checkTimeouts enforces timeouts on an event

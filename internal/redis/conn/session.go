@@ -19,8 +19,8 @@ const (
 	// Deliver: send Output now, because the session is about to wait. Then call Step, also if the
 	// client is gone.
 	Deliver
-	// Waiting: a batch has been submitted to the Backend. Receive from ResultReady, call
-	// SettleBatch, then Step.
+	// Waiting: a batch has been submitted to the Backend, or waits for its confirmation. Receive
+	// from ResultReady, call SettleBatch, then Step.
 	Waiting
 	// Blocking: call RunBlocking, which may wait, then Step. On an event loop, instead move to a
 	// dedicated goroutine and call SetOnLoop, then Step.

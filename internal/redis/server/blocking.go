@@ -113,6 +113,9 @@ func (b *blocker) finish(err error) (over bool) {
 	} else if err != backend.ErrWaitCanceled {
 		return false
 	}
+	if errors.Is(err, backend.ErrWaitUnconfirmed) && !s.srv.opts.Backend.Active() {
+		err = backend.ErrNoLongerActive
+	}
 	e := &s.batch.entries[0]
 	switch {
 	case errors.Is(err, errBlockTimeout) && e.cmd.Name == "repld.once":
@@ -126,21 +129,22 @@ func (b *blocker) finish(err error) (over bool) {
 	case errors.Is(err, errUnblocked):
 		b.answer(e, func() { s.out.Error(unblockedReply) })
 	case errors.Is(err, errRetryDue), errors.Is(err, backend.ErrNoLongerActive) && s.fwd.enabled():
-		if shorter, over := b.reduceTimeout(e, time.Since(b.since)); over {
-			b.answer(e, b.writeTimeoutReply)
-		} else {
-			// The next Step runs it again, or forwards it to the new active.
-			e.args, s.submission.evaluated = shorter, false
-			s.batch.seek(0)
-			s.call.InvalidateStatus()
-			return true
-		}
+		// The next Step runs it again, or forwards it to the new active. It does so even if the
+		// time is over, because only an active that is confirmed can report a timeout (R14).
+		e.args, _ = b.reduceTimeout(e, time.Since(b.since))
+		s.submission.evaluated = false
+		s.batch.seek(0)
+		s.call.InvalidateStatus()
+		return true
 	case errors.Is(err, backend.ErrNoLongerActive) && s.relayed:
 		st := s.srv.opts.Backend.Status()
 		s.refused = backend.ReadOnlyError(st.Epoch, st.Active)
 	case errors.Is(err, backend.ErrWaitCanceled) && s.relayed:
 		s.refused = errLinkClosed
-	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive):
+	case errors.Is(err, backend.ErrWaitUnconfirmed) && s.relayed:
+		s.refused = backend.UnconfirmedError(s.srv.opts.Backend.Status().Epoch)
+	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive),
+		errors.Is(err, backend.ErrWaitUnconfirmed):
 		// Close without a reply. The workers of some job queues exit on an error reply, but none
 		// exit on a closed connection.
 		s.end.Record(ending.Abandoned)

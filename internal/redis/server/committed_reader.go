@@ -9,11 +9,12 @@ import (
 // opened by the first read that needs it. It must be closed before the session waits for its
 // client, because replacing the state waits for all open views.
 type committedReader struct {
-	srv     *Server
-	call    *commands.Call // reads through the view while it is open
-	clock   *commandClock
-	long    *longWork
-	reserve func(bytes int) error // see [backend.View.LimitReads]
+	srv          *Server
+	call         *commands.Call // reads through the view while it is open
+	clock        *commandClock
+	long         *longWork
+	confirmation *readConfirmation
+	reserve      func(bytes int) error // see [backend.View.LimitReads]
 
 	view    backend.View
 	err     error     // why the view could not be opened; kept until close
@@ -28,6 +29,9 @@ type committedReader struct {
 // same state.
 func (r *committedReader) open(pin bool) error {
 	if r.view == nil && r.err == nil {
+		if r.err = r.confirmation.admit(); r.err != nil {
+			return r.err
+		}
 		r.seenLSN = r.srv.tracking.NextLSN()
 		if r.underLease {
 			r.view, r.err = r.openLeased()

@@ -20,13 +20,15 @@ import (
 // fakeBackend is a group of one node without a log: a submission is applied to a real state in
 // memory before Submit returns, and done comes in order from another goroutine.
 type fakeBackend struct {
-	store       *kv.Store
-	watches     backend.WatchTable
-	done        chan func()
-	stale       atomic.Bool // makes ConfirmActive return false
-	refused     atomic.Int64
-	applied     func([]*wal.Frame) // called with applied frames; may be nil
-	beforeApply func([]*wal.Frame) // stands for the log, which is never behind the state
+	store   *kv.Store
+	watches backend.WatchTable
+	done    chan func()
+	stale   atomic.Bool // makes ConfirmActive return false
+	refused atomic.Int64
+	// If set, reads need a confirmation, and their requests are sent here.
+	confirmations atomic.Pointer[chan func(confirmed bool)]
+	applied       func([]*wal.Frame) // called with applied frames; may be nil
+	beforeApply   func([]*wal.Frame) // stands for the log, which is never behind the state
 
 	mu struct { // the sequencer lock
 		sync.Mutex
@@ -217,7 +219,10 @@ func (f *fakeBackend) applyLocked() error {
 // ConfirmActive implements Backend.
 func (f *fakeBackend) ConfirmActive() bool { return !f.stale.Load() }
 
-// TryConfirmActive implements backend.Backend.
+func (f *fakeBackend) NeedsConfirmation() bool { return f.confirmations.Load() != nil && f.Active() }
+
+func (f *fakeBackend) Confirm(done func(bool)) { *f.confirmations.Load() <- done }
+
 func (f *fakeBackend) Committed() wal.LSN { return f.Status().Committed }
 
 func (f *fakeBackend) TryConfirmActive() bool { return f.ConfirmActive() }

@@ -68,11 +68,9 @@ func (f *forwarder) waitWasCutShort(e *batchEntry, reply []byte) bool {
 }
 
 // prepareBlockingRetry prepares a blocking command that had no effect to wait for the rest of its
-// time. A pop whose request was lost may never have seen its keys, so it gets one more try after
-// its timeout.
-func (f *forwarder) prepareBlockingRetry(
-	ctx context.Context, began time.Time, cause any, refused bool,
-) {
+// time. If none is left, it is retried like any other command: only an active that has seen its
+// keys can report a timeout (R14).
+func (f *forwarder) prepareBlockingRetry(ctx context.Context, began time.Time, cause any) {
 	s := f.s
 	if f.answerIfInterrupted() {
 		return
@@ -84,14 +82,7 @@ func (f *forwarder) prepareBlockingRetry(
 		s.end.Record(ending.Abandoned)
 		return
 	}
-	var over bool
-	e.args, over = s.blocker.reduceTimeout(e, time.Since(began))
-	if over && (refused || e.overdue || !f.hasEffects(e)) {
-		f.answer(e, s.out.NullArray)
-		s.batch.advance()
-		return
-	}
-	e.overdue = over
+	e.args, e.overdue = s.blocker.reduceTimeout(e, time.Since(began))
 	if left := e.cmd.BlockTimeout(e.args); left > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, left)

@@ -67,7 +67,7 @@ func (s *Session) HoldBatch() bool {
 		return true
 	case actNeedInput:
 		return true // the last input had no complete command
-	case actRead:
+	case actConfirm, actRead:
 		return s.held.postponeReads()
 	default:
 		return false

@@ -54,6 +54,9 @@ func (loadingBackend) View(time.Time) (backend.View, error)     { return nil, ba
 func (loadingBackend) Switchover(context.Context, string) error { return backend.LoadingError() }
 func (loadingBackend) Details() backend.Details                 { return backend.Details{Loading: true} }
 
+func (loadingBackend) NeedsConfirmation() bool { return false }
+func (loadingBackend) Confirm(done func(bool)) { done(true) }
+
 func (loadingBackend) Active() bool           { return true }
 func (loadingBackend) ConfirmActive() bool    { return true }
 func (loadingBackend) TryConfirmActive() bool { return true }

@@ -11,6 +11,7 @@ const (
 	actNeedInput
 	actStream       // write the next chunk of a streamed reply
 	actDeliver      // send the earlier replies, because the command may block
+	actConfirm      // ask other nodes before the batch reads; see [readConfirmation]
 	actRead         // execute the batch on committed state
 	actSubmit       // give the batch to the sequencer
 	actUpload       // give it the next chunk of a large string
@@ -44,7 +45,7 @@ func (s *Session) nextAction() action {
 	switch {
 	case s.submission.inFlight && s.held.canHold():
 		return actHold
-	case s.submission.inFlight: // the sequencer may own the session
+	case s.submission.inFlight, s.confirmation.waiting(): // the sequencer may own the session
 		return actAwaitResult
 	case s.streamed != nil && s.inLoop:
 		return actLeaveLoop // the rest may be on the disk
@@ -81,6 +82,8 @@ func (s *Session) nextAction() action {
 		return actAwaitRoute
 	case s.isPaused():
 		return actAwaitUnpause
+	case s.confirmation.mustRequest():
+		return actConfirm
 	case s.inLoop && s.mayStallLoop():
 		return actLeaveLoop
 	case s.fwd.mustForward() && !s.tryUnderLease():

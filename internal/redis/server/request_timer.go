@@ -33,6 +33,7 @@ type timedRequests struct {
 
 // InputArrived implements [conn.Session].
 func (s *Session) InputArrived(at time.Time) {
+	s.confirmation.inputArrived()
 	if len(s.batch.deferred) > 0 {
 		return // the input joins reads that have waited longer; see [heldBatches.postponeReads]
 	}

@@ -50,8 +50,11 @@ func (m *missScore) recordRead(missed bool) {
 }
 
 // IsCold implements [conn.Session]. A connection that writes much is not cold: the workers would
-// only compete for the sequencer lock, and commit smaller frames.
-func (s *Session) IsCold() bool { return s.reads.misses >= coldScore }
+// only compete for the sequencer lock, and commit smaller frames. Nor is one that has to wait
+// before it can read.
+func (s *Session) IsCold() bool {
+	return s.reads.misses >= coldScore && !s.held.pending() && !s.confirmation.missing()
+}
 
 // RetryWithoutFetch implements [conn.Session].
 func (s *Session) RetryWithoutFetch(enqueue func() bool) bool {

@@ -39,7 +39,8 @@ const (
 // dedicated goroutine or a [linkHandler]. Each call of Step does a bounded amount of work and says
 // what the driver must do next. [Session.nextAction] chooses one of four ways to execute a batch:
 //
-//   - Reads run at once on committed state ([committedReader]).
+//   - Reads run on committed state ([committedReader]). If they need a [readConfirmation] first,
+//     Step returns conn.Waiting.
 //   - A batch with a write becomes a [submission]. Step returns conn.Waiting, and the Backend owns
 //     the session until it has reported the result. An event loop may have the next such batches
 //     evaluated meanwhile; see [heldBatches].
@@ -120,14 +121,15 @@ type Session struct {
 	call      call
 
 	// The ways to execute it.
-	reads      committedReader
-	submission submission
-	held       heldBatches
-	uploads    uploader
-	blocker    blocker
-	fwd        forwarder
-	router     router
-	order      subscribeOrder
+	reads        committedReader
+	confirmation readConfirmation
+	submission   submission
+	held         heldBatches
+	uploads      uploader
+	blocker      blocker
+	fwd          forwarder
+	router       router
+	order        subscribeOrder
 }
 
 const (
@@ -158,7 +160,8 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.published = publications{srv: srv}
 	s.timer = requestTimer{srv: srv}
 	s.clock = commandClock{srv: srv, call: &s.call.Call}
-	s.reads = committedReader{srv: srv, call: &s.call.Call, clock: &s.clock, long: &s.long}
+	s.reads = committedReader{srv: srv, call: &s.call.Call, clock: &s.clock, long: &s.long, confirmation: &s.confirmation}
+	s.confirmation.init(s)
 	s.fwd = forwarder{s: s, links: srv.links.NewClient(id), retry: srv.retries.NewWaiter()}
 	s.router = router{s: s, retry: srv.retries.NewWaiter()}
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
@@ -232,6 +235,8 @@ func (s *Session) Step(ctx context.Context) conn.State {
 		return conn.Waiting
 	case actDeliver:
 		return conn.Deliver
+	case actConfirm:
+		return s.confirmation.request()
 	case actRead:
 		return s.runReadOnlyBatch()
 	case actSubmit:
@@ -349,9 +354,12 @@ func (s *Session) runReadOnlyBatch() conn.State {
 func (s *Session) SettleBatch() { s.settle(false) }
 
 func (s *Session) settle(confirmed bool) {
-	if s.held.pending() {
+	switch {
+	case s.confirmation.waiting():
+		s.confirmation.settle()
+	case s.held.pending():
 		s.held.settle(confirmed)
-	} else {
+	default:
 		s.submission.settle(confirmed)
 	}
 }
@@ -361,6 +369,13 @@ func (s *Session) TrySettleBatch() bool {
 	if s.fwd.inFlight.Load() != nil {
 		s.fwd.tryRelay() // otherwise the next Step asks for a goroutine
 		return true
+	}
+	if s.confirmation.waiting() {
+		s.confirmation.settle()
+		return true
+	}
+	if s.submission.awaitsConfirmationToSettle() {
+		return false
 	}
 	r := s.submission.result
 	failed := r.arrived.Load() && r.err != nil
@@ -393,6 +408,12 @@ func (s *Session) AbandonSubmission() {
 		<-s.ResultReady()
 		return
 	}
+	if s.confirmation.waiting() {
+		s.confirmation.state = confirmationNone
+		s.end.Record(ending.Unanswered)
+		s.finishBatch()
+		return
+	}
 	sub := &s.submission
 	sub.inFlight = false
 	s.end.Record(ending.StateUnknown)
@@ -419,6 +440,7 @@ func (s *Session) finishBatch() {
 	s.order.endBatch()
 	s.long.endBatch()
 	s.reads.close()
+	s.confirmation.endBatch()
 	s.uploads.end()
 	if !s.relayed { // a forwarded batch may yet be refused: see linkHandler.execute
 		s.published.send()
