@@ -122,8 +122,8 @@ client:
   max_bulk: 512MiB                # maximum size of a value
   # Size of unread replies at which a client is disconnected. Default: max_bulk plus 64MiB.
   # output_limit: 576MiB
-  # Read consistency on the active. linearizable needs a valid lease, confirmed checks with the
-  # other nodes on each read, and local does not check and may return stale data.
+  # Read consistency on the active. linearizable (or confirmed) asks the nearest standby. lease
+  # saves that round trip, but a paused machine may return stale data. local does not check at all.
   reads: linearizable
   forward: off                    # on: a standby forwards unix socket commands to the active
   # A second TCP address, which takes writes in every role by forwarding them. It has the TLS

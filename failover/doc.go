@@ -20,7 +20,8 @@
 //   - R10: After a failed write or sync, the node makes no further promises, steps down and exits.
 //   - R12: Every step has a timeout. For long-running steps it limits the time without progress.
 //   - R14: A lease expires before the voters' promises that back it, and every promoted node learns
-//     of at least one of those promises (Lease, Promise).
+//     of at least one of those promises (Lease, Promise). A request is confirmed only by answers to
+//     messages that were sent after it arrived (Confirmations).
 //   - R15: A node that learns of a higher epoch steps down immediately, even in the middle of
 //     another operation, and follows the new holder.
 //

@@ -57,8 +57,8 @@
 //	replicate.Sender's locks   held while acks are passed to the commit rule
 //	standbylease.Ledger.mu     held while a grant reads the commit rule
 //	writes.CommitTracker.mu    commitPath.onCommitAdvanced runs under it and must not block
-//	writes.replyQueue.mu, store.State.mu, follower.mu, servingEpoch.mu, and the locks of
-//	  package wal (see wal.Log)
+//	writes.replyQueue.mu, store.State.mu, follower.mu, servingEpoch.mu, election.Confirmer.mu,
+//	  and the locks of package wal (see wal.Log)
 //
 // The fence, the committed and applied LSNs, the lease and the write gate are read without locking,
 // so they can be read while any lock is held.

@@ -33,7 +33,7 @@ type Config struct {
 	Leases            bool
 	Elections         bool     // automatic failover; requires Leases
 	Preferred         string   // preferred active, "" for none
-	Confirmed         bool     // reads wait for a confirmation, as by default; otherwise a lease suffices
+	Confirmed         bool     // reads wait for a confirmation, as by default
 	Outage            bool     // progress is judged before all nodes are healed; see DrawOutage
 	StandbyLeases     []string // the nodes with client.standby_lease (R32); requires Leases
 	SyncMembers       []string // sync.members; nil for all nodes

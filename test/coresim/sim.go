@@ -30,7 +30,7 @@ type Sim struct {
 	reducedK        bool     // k was below its configured value at some point
 	restoredOldCopy bool     // a disk was restored from an older copy at some point
 	lossPossible    bool     // a disk lost data, or an operator allowed data loss
-	leaseUnsafe     bool     // a lease assumption was broken, so reads under a lease are not checked
+	leaseUnsafe     bool     // a lease assumption was broken, so lease reads are not checked
 	acked           wal.LSN  // highest LSN acked to a client
 	history         []uint64 // the committed records, if standbys answer reads
 	forced          []forcedEpoch

@@ -3,6 +3,7 @@
 // honors the leases that it has granted.
 //
 //   - [Lease] tracks how long the voters allow the active to serve (R14).
+//   - [Confirmer] holds the requests that wait until the voters have confirmed its epoch (R14).
 //   - [Members] stores the voters and their settings in a record that heartbeats propagate (R16).
 //   - [PeerPositions] stores the highest log position seen for each peer (R11).
 //

@@ -45,6 +45,18 @@ var endingScenarios = []endingScenario{
 		name: "reads in several steps", action: actRead, input: "PUBLISH c m\r\nGET large\r\nGET n\r\n",
 		onlyPop: true, setup: (*endingModel).addLargeValue,
 	},
+	{
+		name: "read waits for its confirmation", action: actConfirm, input: "GET n\r\n", onlyPop: true,
+		obstruct: func(m *endingModel) func() {
+			requests := m.state.requireConfirmations()
+			return func() {
+				m.state.confirmations.Store(nil)
+				for len(requests) > 0 {
+					(<-requests)(true)
+				}
+			}
+		},
+	},
 	{name: "replies first", action: actDeliver, input: "PING\r\n", onlyPop: true},
 	{name: "protocol error", action: actProtocolError, input: "*x\r\n", refused: true},
 	{name: "held batch", action: actHold, input: "SET k v\r\n", probeFollows: true},

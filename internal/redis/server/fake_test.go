@@ -219,6 +219,13 @@ func (f *fakeBackend) applyLocked() error {
 // ConfirmActive implements Backend.
 func (f *fakeBackend) ConfirmActive() bool { return !f.stale.Load() }
 
+// requireConfirmations makes reads wait, and returns their requests.
+func (f *fakeBackend) requireConfirmations() chan func(confirmed bool) {
+	requests := make(chan func(bool), 1000)
+	f.confirmations.Store(&requests)
+	return requests
+}
+
 func (f *fakeBackend) NeedsConfirmation() bool { return f.confirmations.Load() != nil && f.Active() }
 
 func (f *fakeBackend) Confirm(done func(bool)) { *f.confirmations.Load() <- done }

@@ -10,13 +10,6 @@ import (
 	"repld/internal/redis/backend"
 )
 
-// requireConfirmations makes reads wait, and returns their requests.
-func (f *fakeBackend) requireConfirmations() chan func(confirmed bool) {
-	requests := make(chan func(bool), 1000)
-	f.confirmations.Store(&requests)
-	return requests
-}
-
 func nextRequest(t *testing.T, requests chan func(bool)) func(confirmed bool) {
 	t.Helper()
 	select {

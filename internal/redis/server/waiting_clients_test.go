@@ -106,16 +106,25 @@ func TestWaitEndsOutOfTurn(t *testing.T) {
 	}
 }
 
-func TestRefusedPopKeepsItsTimeout(t *testing.T) {
+// R14: only an active that has seen the keys reports a timeout. A pop that is refused until after
+// its own times out once the active accepts it, or else gets the refusal.
+func TestRefusedPopDoesNotTimeOut(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := newSimulatedPair(t)
 		p.refuse(backend.NoReplicasError())
 		began := time.Now()
 		for _, w := range p.startFleet("BLPOP jobs 0.3") {
-			w.expectPrefixes("nil")
+			w.expectPrefixes("-NOREPLICAS")
 		}
-		if took := time.Since(began); took < 300*time.Millisecond || took > 400*time.Millisecond {
-			t.Errorf("the last pop timed out after %s", took)
+		if took := time.Since(began); took > simulatedWait+500*time.Millisecond {
+			t.Errorf("the last pop was refused after %s", took)
+		}
+
+		workers := p.startFleet("BLPOP jobs 0.3")
+		time.Sleep(simulatedWait / 2)
+		p.refuse(nil)
+		for _, w := range workers {
+			w.expectPrefixes("nil")
 		}
 	})
 }
