@@ -80,7 +80,7 @@ func TestColdQueueKeepsHangup(t *testing.T) {
 func TestColdQueueKeepsPushRequest(t *testing.T) {
 	f, release := queued(t, "a\r\n")
 	f.locked(func() { f.session.pushRequested = true })
-	f.onPosted(nil)
+	f.onPosted(nil, 1)
 	release()
 	f.expect("a")
 	f.awaitPhase("pushes are accepted", phaseDetached)
@@ -90,7 +90,7 @@ func TestColdQueueKeepsPushRequest(t *testing.T) {
 func TestColdQueueKeepsUnblockCheck(t *testing.T) {
 	f, release := queued(t, "a\r\n")
 	f.locked(func() { f.session.writesBlocked, f.unblockDue = true, true })
-	f.onPosted(nil)
+	f.onPosted(nil, 1)
 	release()
 	f.expect("a")
 	f.await("writes are unblocked", func() bool { return f.phase == phaseIdle && !f.session.writesBlocked })
@@ -148,4 +148,22 @@ func TestLargeRequestLeavesTheLoop(t *testing.T) {
 	f.send(strings.Repeat("v", 1<<20) + "\r\n")
 	f.expect("a")
 	f.awaitPhase("the connection is in its loop", phaseIdle)
+}
+
+// R22: a read that has waited for its confirmation runs on the workers too.
+func TestColdQueueTakesConfirmedRead(t *testing.T) {
+	f := newFixture(t)
+	s := f.sched
+	f.locked(func() { f.session.confirmed = make(chan struct{}, 1) })
+	s.cold.start.Do(func() {})
+	release := sync.OnceFunc(func() { s.loopsDone.Go(s.serveColdQueue) })
+	t.Cleanup(release)
+	f.setBacklog(1)
+	f.send("a\r\n")
+	f.awaitPhase("the read waits", phaseWaiting)
+	f.session.confirmed <- struct{}{}
+	f.ResultArrived()
+	f.await("the read is queued", func() bool { return len(s.cold.conns) == 2 })
+	release()
+	f.expect("a")
 }

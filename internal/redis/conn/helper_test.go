@@ -33,6 +33,8 @@ type echoSession struct {
 	out      []byte
 	executed []string
 
+	confirmed chan struct{} // if not nil, the first command waits for it
+
 	missing                    bool // MISS is the next command
 	requeued                   bool
 	cold, writesBlocked        bool
@@ -43,6 +45,9 @@ func (s *echoSession) Step(context.Context) State {
 	s.acceptsPush = s.pushRequested
 	if s.missing {
 		return Blocking
+	}
+	if s.confirmed != nil && !s.cold {
+		return Waiting
 	}
 	args, _ := s.in.Next()
 	if args == nil {
@@ -57,6 +62,15 @@ func (s *echoSession) Step(context.Context) State {
 
 func (s *echoSession) reply(name string) {
 	s.executed, s.out = append(s.executed, name), append(s.out, name+"\n"...)
+}
+
+func (s *echoSession) ResultReady() <-chan struct{} { return s.confirmed }
+func (s *echoSession) HoldBatch() bool              { return false }
+
+// TrySettleBatch takes the confirmation, after which the session is cold.
+func (s *echoSession) TrySettleBatch() bool {
+	s.cold = true
+	return true
 }
 
 func (s *echoSession) RunBlocking(context.Context) {
