@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"time"
 
@@ -17,6 +18,18 @@ import (
 // (or the page cache), never from the tail cache. pace is called periodically with
 // the number of bytes read, and may block. The error comes from the context, pace or I/O.
 func (l *Log) Scrub(ctx context.Context, seq uint64, pace func(context.Context, int) error) (*Hole, error) {
+	hole, err := l.scrubSegment(ctx, seq, pace)
+	if !errors.Is(err, os.ErrNotExist) {
+		return hole, err
+	}
+	// A reset removes the files before it forgets their segments, so wait for its end.
+	l.head.Lock()
+	defer l.head.Unlock()
+	return l.scrubSegment(ctx, seq, unpaced)
+}
+
+// scrubSegment is like Scrub, but the caller may hold l.head.
+func (l *Log) scrubSegment(ctx context.Context, seq uint64, pace func(context.Context, int) error) (*Hole, error) {
 	for {
 		if _, hole, err := l.scrubFrom(ctx, seq, 0, 0, pace); err != errChanged {
 			return hole, err

@@ -61,7 +61,7 @@ func (l *Log) verifySkipped(s *segment, needs func() bool) error {
 		case damage != nil:
 			return damage.err
 		}
-		if _, err := l.Scrub(context.Background(), s.seq, unpaced); err != nil {
+		if _, err := l.scrubSegment(context.Background(), s.seq, unpaced); err != nil {
 			return err
 		}
 	}
