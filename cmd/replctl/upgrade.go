@@ -61,7 +61,7 @@ func finalizeText(w io.Writer, r admin.FinalizeResult) {
 	case r.Plan:
 		_, _ = fmt.Fprintf(w, "every data node can read state version %d; nothing was changed\n", r.Version)
 	default:
-		_, _ = fmt.Fprintf(w, "the state now has version %d, which older releases cannot read\n", r.Version)
+		_, _ = fmt.Fprintf(w, "the state now has version %d; releases from before that version cannot read it\n", r.Version)
 	}
 	conversionText(w, r.Converting)
 }
