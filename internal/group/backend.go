@@ -180,6 +180,12 @@ func (b *Backend) ConfirmActive() bool {
 	return (!b.pauseGuard.Paused() || b.gossip.ConfirmStillActive()) && b.leases.mayAnswerWrites(b.o.Limits.CommitTimeout)
 }
 
+// AwaitActive is like [Backend.ConfirmActive], for a caller that has no confirmed submission. It
+// also waits for a confirmation (R14).
+func (b *Backend) AwaitActive() bool {
+	return backend.AwaitConfirmation(b) == nil && b.ConfirmActive() && b.Active()
+}
+
 // TryConfirmActive implements [backend.Backend].
 func (b *Backend) TryConfirmActive() bool {
 	return !b.pauseGuard.Paused() && (b.lease.Live() || b.leases.leaseOptional())

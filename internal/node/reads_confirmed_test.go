@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/group"
 	"repld/internal/group/clocks"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/settings"
@@ -20,8 +21,9 @@ import (
 const evalLength = `EVAL "return redis.call('llen', 'list')" 0`
 
 // deposeWithStoppedClock starts a cluster in which k is "older", stops the lease clock of its
-// active and isolates that. It returns that node once another has set k to "newer" and filled list.
-func deposeWithStoppedClock(t *testing.T, tune func(*Options)) (deposed *testNode) {
+// active and isolates that. It returns that node once another has set k to "newer", and has
+// filled list and stream.
+func deposeWithStoppedClock(t *testing.T, tune func(*Options)) (deposed *testNode, heal func()) {
 	still, boot := map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}, clocks.NewBoot()
 	c, f := newAutoCluster(t, func(name string, o *Options) {
 		o.Limits.CommitTimeout = time.Second
@@ -47,14 +49,16 @@ func deposeWithStoppedClock(t *testing.T, tune func(*Options)) (deposed *testNod
 	writer := c.nodes[next].serve(t)()
 	expectReply(t, writer, "SET k newer", "+OK")
 	expectReply(t, writer, "RPUSH list x", ":1")
+	expectReply(t, writer, "XADD stream 1-1 f v", "$3")
 	if !c.nodes[old].group.Lease.Live() {
 		t.Fatal("the lease of a node whose clocks stand still is over: this shows nothing")
 	}
-	t.Cleanup(func() {
+	heal = func() {
 		still[old].Store(0)
 		f.heal()
-	})
-	return c.nodes[old]
+	}
+	t.Cleanup(heal)
+	return c.nodes[old], heal
 }
 
 func expectReply(t *testing.T, conn net.Conn, command, prefix string) {
@@ -94,6 +98,7 @@ func TestDeposedActiveRevealsNothing(t *testing.T) {
 		{[]string{"MULTI", "LLEN list", "EXEC"}, "*1", "-MASTERDOWN"},
 		{[]string{`EVAL_RO "return redis.call('llen', 'list')" 0`}, ":0", "-MASTERDOWN"},
 		{[]string{evalLength}, ":0", "-UNKNOWN"},
+		{[]string{"PSYNC ? -1"}, "+FULLRESYNC", "-MASTERDOWN"},
 		{[]string{"LPOP list"}, "$-1", "-UNKNOWN"},
 		{[]string{"SETNX k other"}, ":0", "-UNKNOWN"},
 		{[]string{"BLPOP list 0.1"}, "*-1", "closed"},
@@ -102,7 +107,8 @@ func TestDeposedActiveRevealsNothing(t *testing.T) {
 	for _, reads := range []settings.Reads{settings.ReadsLinearizable, settings.ReadsConfirmed, settings.ReadsLease} {
 		t.Run(string(reads), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
-				dial := deposeWithStoppedClock(t, func(o *Options) { o.Reads = reads }).serve(t)
+				deposed, _ := deposeWithStoppedClock(t, func(o *Options) { o.Reads = reads })
+				dial := deposed.serve(t)
 				var clients sync.WaitGroup
 				for _, r := range requests {
 					conn, want := dial(), r.refusal
@@ -121,10 +127,44 @@ func TestDeposedActiveRevealsNothing(t *testing.T) {
 	}
 }
 
+// R14: nor does the deposed active vouch for its users, or for the state of a reshard.
+func TestDeposedActiveIsNotConfirmed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		deposed, _ := deposeWithStoppedClock(t, func(*Options) {})
+		b := group.NewBackend(deposed.group)
+		if !b.ConfirmActive() || b.AwaitActive() {
+			t.Errorf("by its lease it is active: %t; confirmed: %t", b.ConfirmActive(), b.AwaitActive())
+		}
+	})
+}
+
+// R14: blocked commands move to the next active when the deposed one learns of it, also after their
+// timeout. One whose "$" stands for a stale ID does not.
+func TestDeposedActiveForwardsBlockedCommands(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		deposed, heal := deposeWithStoppedClock(t, func(o *Options) {
+			o.Forward, o.Limits.CommitTimeout = true, time.Minute
+		})
+		dial := deposed.serve(t)
+		var clients sync.WaitGroup
+		for command, want := range map[string]string{"BLPOP list 0.1": "*2", "XREAD BLOCK 0 STREAMS stream $": "closed"} {
+			conn := dial()
+			clients.Go(func() {
+				if got := lastReply(conn, command); got != want {
+					t.Errorf("%s: %q, want %s", command, got, want)
+				}
+			})
+		}
+		time.Sleep(200 * time.Millisecond)
+		heal()
+		clients.Wait()
+	})
+}
+
 // R2, R14: with k = 0 a commit involves no other node, so a write needs a confirmation too.
 func TestDeposedActiveAcknowledgesNoLocalCommit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		deposed := deposeWithStoppedClock(t, func(o *Options) { o.Sync.K, o.Failover.MaxLossRecords = 0, 1000 })
+		deposed, _ := deposeWithStoppedClock(t, func(o *Options) { o.Sync.K, o.Failover.MaxLossRecords = 0, 1000 })
 		expectReply(t, deposed.serve(t)(), "SET late 1", "-UNKNOWN")
 	})
 }

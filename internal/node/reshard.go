@@ -34,7 +34,7 @@ func (n *Node) openReshard(logger *slog.Logger) {
 		FS: n.o.FS, MovedFile: cmp.Or(n.o.MovedFile, g.Path(datadir.Moved)), Credentials: n.o.ReshardCredentials,
 		Log: g.Log, Acquire: g.AcquireState, Committed: g.Commit.Changed,
 		Run: g.Seq.RunRestartable, SetFrozen: g.Seq.SetFrozen,
-		Active: g.Active, ConfirmActive: group.NewBackend(g).ConfirmActive,
+		Active: g.Active, ConfirmActive: group.NewBackend(g).AwaitActive,
 		Origin: n.presentOrigin, WasCut: n.historyWasCut, FirstAfterCut: n.isFirstAfterCut,
 		Describe: n.describeCluster, Obstacles: n.reshardObstacles, FreeBytes: n.freeBytes, Logins: n.logins,
 		Service: n.describeService,

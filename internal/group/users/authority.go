@@ -35,7 +35,7 @@ type AuthorityOptions struct {
 	RemoveCopied bool
 	// Write is writes.Sequencer.WriteRecord.
 	Write func(ctx context.Context, now time.Time, fn func(*kv.Txn) error) error
-	// Confirm is backend.Backend.ConfirmActive.
+	// Confirm is group.Backend.AwaitActive.
 	Confirm func() bool
 	// Copying reports whether a reshard is copying the users from another cluster.
 	Copying func() bool

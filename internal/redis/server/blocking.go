@@ -27,6 +27,8 @@ type blocker struct {
 	foundNothing      bool // the latest attempt found no data
 	writeTimeoutReply func()
 	since             time.Time
+
+	lastIDsCurrent *atomic.Bool // see confirmLastIDs; nil if the batch needs no confirmation
 }
 
 // keyWait is the state of a command that is blocked until a key has data. From the moment it blocks
@@ -39,6 +41,26 @@ type keyWait struct {
 	wait
 	waiter backend.Waiter
 	timer  *time.Timer // nil without a timeout
+}
+
+// confirmLastIDs is called before a batch is submitted. A blocking XREAD replaces "$" with the last
+// ID that this node has, and takes that to the next active. If this node had been replaced already,
+// the client would get older entries there (R14). The command does not wait for the answer, so that
+// it misses no entry that is sent just behind it.
+func (b *blocker) confirmLastIDs() {
+	s := b.s
+	if !s.batch.mayBlockOnKey() || !s.srv.opts.Backend.NeedsConfirmation() {
+		return
+	}
+	if _, ids := lastIDArgs(&s.batch.entries[0]); len(ids) > 0 {
+		b.lastIDsCurrent = new(atomic.Bool)
+		s.srv.opts.Backend.Confirm(b.lastIDsCurrent.Store)
+	}
+}
+
+// mayForward reports whether the blocked command can continue on the next active.
+func (b *blocker) mayForward() bool {
+	return b.s.fwd.enabled() && (b.lastIDsCurrent == nil || b.lastIDsCurrent.Load())
 }
 
 // blockOnKeys blocks the current command, if that is allowed. It is called under the sequencer
@@ -128,7 +150,7 @@ func (b *blocker) finish(err error) (over bool) {
 		b.answer(e, b.writeTimeoutReply)
 	case errors.Is(err, errUnblocked):
 		b.answer(e, func() { s.out.Error(unblockedReply) })
-	case errors.Is(err, errRetryDue), errors.Is(err, backend.ErrNoLongerActive) && s.fwd.enabled():
+	case errors.Is(err, errRetryDue), errors.Is(err, backend.ErrNoLongerActive) && b.mayForward():
 		// The next Step runs it again, or forwards it to the new active. It does so even if the
 		// time is over, because only an active that is confirmed can report a timeout (R14).
 		e.args, _ = b.reduceTimeout(e, time.Since(b.since))

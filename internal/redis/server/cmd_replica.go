@@ -43,6 +43,9 @@ func cmdSync(c *call) error {
 	case len(c.Args) > 3:
 		return c.Fail("ERR PSYNC FAILOVER is not supported: see replctl import --cut-over")
 	}
+	if err := s.confirmation.admit(); err != nil {
+		return err
+	}
 	s.replConf.Addr, s.replConf.PSync = s.info.Addr, c.Cmd.Name == "psync"
 	fromActive := c.exportsFromActive()
 	s.replConf.FromActive = fromActive && s.replConf.RDBOnly && s.replConf.EOFMark

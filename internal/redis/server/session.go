@@ -441,6 +441,7 @@ func (s *Session) finishBatch() {
 	s.long.endBatch()
 	s.reads.close()
 	s.confirmation.endBatch()
+	s.blocker.lastIDsCurrent = nil
 	s.uploads.end()
 	if !s.relayed { // a forwarded batch may yet be refused: see linkHandler.execute
 		s.published.send()
