@@ -37,7 +37,7 @@ func (c *readConfirmer) Confirm(epoch wal.Epoch, done func(confirmed bool)) {
 	c.Confirmer.Confirm(epoch, c.o.Limits.CommitTimeout, done)
 }
 
-// confirmRead waits as long as a read waits for the lease.
+// confirmRead waits as long as a read would use the lease, and then wait for the next.
 func (c *readConfirmer) confirmRead(epoch wal.Epoch, done func(confirmed bool)) {
-	c.Confirmer.Confirm(epoch, readWaitLeases*c.o.Failover.Lease, done)
+	c.Confirmer.Confirm(epoch, (1+readWaitLeases)*c.o.Failover.Lease, done)
 }

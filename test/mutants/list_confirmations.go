@@ -36,7 +36,7 @@ var confirmationMutants = []Mutant{
 	{Name: "local-commit-confirms", Rule: "R2", Critical: true, File: "internal/group/writes/confirm.go",
 		Find:    "!w.wrote || !a.confirmer.HasAcked(w.lsn)",
 		Replace: "!w.wrote", Layers: layers(answerTests)},
-	{Name: "timeout-unconfirmed", Rule: "R14", Critical: true, File: "internal/group/writes/sequencer.go",
+	{Name: "timeout-unconfirmed", Rule: "R14", Critical: true, File: "internal/group/writes/end_wait.go",
 		Find:    "ended: why, client: true}",
 		Replace: "ended: why}", Layers: layers(answerTests)},
 	{Name: "confirmation-covers-later-input", Rule: "R14", Critical: true, File: "internal/redis/server/request_timer.go",

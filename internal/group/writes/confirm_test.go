@@ -67,8 +67,7 @@ func TestTimeoutWaitsForCommitAndConfirmation(t *testing.T) {
 		s, confirmer := newTestSequencer(5), &testConfirmer{acked: 5}
 		s.SetConfirmer(confirmer)
 		var o outcome
-		w := &backend.Waiter{Done: o.done}
-		s.mu.waits.Add(w, 0, [][]byte{[]byte("list")})
+		w := blockOnList(s, &o)
 		if !s.EndWait(w, timeout) || o.calls+len(confirmer.waiting) > 0 {
 			t.Fatalf("before the commit: told %+v", o)
 		}
@@ -79,4 +78,29 @@ func TestTimeoutWaitsForCommitAndConfirmation(t *testing.T) {
 			t.Errorf("confirmed %t: told %+v", confirmed, o)
 		}
 	}
+}
+
+// R12: a timeout waits for no later write, and a shutdown need not wait for its confirmation.
+func TestTimeoutAwaitingConfirmationIsCanceled(t *testing.T) {
+	s, confirmer := newTestSequencer(5), &testConfirmer{}
+	s.SetConfirmer(confirmer)
+	var o outcome
+	w := blockOnList(s, &o)
+	s.ReplyUpTo(5)
+	s.mu.last = 6
+	s.Submit(t.Context(), noop, func(wal.LSN, error) {})
+	if s.EndWait(w, backend.Errorf("ERR", "timeout")); len(confirmer.waiting) != 1 {
+		t.Fatal("the timeout waits for a later record")
+	}
+	canceled := s.EndWait(w, backend.ErrWaitCanceled)
+	confirmer.waiting[0](true)
+	if !canceled || o != (outcome{1, backend.ErrWaitCanceled}) {
+		t.Errorf("canceled: %t; told %+v", canceled, o)
+	}
+}
+
+func blockOnList(s *Sequencer, o *outcome) *backend.Waiter {
+	w := &backend.Waiter{Done: o.done}
+	s.mu.batch.Wait(0, [][]byte{[]byte("list")}, w)
+	return w
 }

@@ -26,7 +26,7 @@ type replyQueue struct {
 
 	mu struct {
 		sync.Mutex
-		waiting []waiter        // in LSN order
+		waiting []waiter        // in LSN order, except for the ends of waits
 		flight  []inflightWrite // submissions that are not applied, in LSN order
 		// Closed and cleared when bytes falls to limit; nil without waiters.
 		capacityChan chan struct{}
@@ -66,7 +66,9 @@ func (a *replyQueue) enqueue(wrote inflightWrite, all []waiter) (ready []waiter)
 		a.bytes.Add(wrote.bytes)
 	}
 	for _, w := range all {
-		if len(a.mu.waiting) > 0 || uint64(w.lsn) > a.finished.Load() {
+		// The end of a wait is not held up by later writes.
+		behindOthers := len(a.mu.waiting) > 0 && w.ended == nil
+		if behindOthers || uint64(w.lsn) > a.finished.Load() {
 			w.since = a.mu.sweeps
 			a.mu.waiting = append(a.mu.waiting, w)
 		} else {

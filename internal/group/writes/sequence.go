@@ -105,6 +105,7 @@ func (b *sequence) Watch(db int, keys [][]byte, w *backend.Watcher) { b.s.watche
 
 // Wait implements backend.Sequence.
 func (b *sequence) Wait(db int, keys [][]byte, w *backend.Waiter) {
+	w.Seen = b.s.mu.last
 	b.s.mu.waits.Add(w, db, keys)
 	b.blocked = !b.serving || b.blocked
 }

@@ -41,6 +41,8 @@ type Sequencer struct {
 	internalTime      atomic.Int64 // see Usage
 	clientDelay       atomic.Int64 // see DelayClients
 
+	endingWaits sync.Map // set of the *backend.Waiter whose end is not reported yet; see EndWait
+
 	overtaking sync.RWMutex // held while lockFirst waits for mu
 	overtaken  atomic.Bool  // overtaking is held
 	heldLong   atomic.Bool  // trySpinLock has given up since the last submission began
@@ -107,25 +109,6 @@ func (s *Sequencer) onTouch(db int, key []byte, how kv.TouchKind) {
 	s.mu.waits.Touch(db, key, how)
 }
 
-// EndWait implements backend.Backend.
-func (s *Sequencer) EndWait(w *backend.Waiter, why error) bool {
-	s.mu.Lock()
-	waited := s.mu.waits.Remove(w)
-	if !waited || why == backend.ErrWaitCanceled {
-		s.mu.Unlock()
-		if waited {
-			w.Done(0, why)
-		}
-		return waited
-	}
-	// A timeout says that the keys had no data. That is true only if the records that emptied them
-	// commit, and if no other active has filled them.
-	ended := waiter{lsn: s.mu.last, done: w.Done, epoch: s.mu.epoch, ended: why, client: true}
-	ready := s.replies.enqueue(inflightWrite{}, []waiter{ended})
-	s.mu.Unlock()
-	s.replies.answer(ready)
-	return true
-}
 
 // AdmitWrites admits submissions.
 func (s *Sequencer) AdmitWrites() {

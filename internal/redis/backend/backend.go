@@ -69,7 +69,8 @@ type Backend interface {
 
 	// EndWait unblocks w and reports whether it was still blocked. If so, w.Done is called with
 	// why, once the state that w has seen is committed and confirmed, or else with
-	// ErrWaitUnconfirmed. ErrWaitCanceled is passed on at once. It takes the sequencer lock.
+	// ErrWaitUnconfirmed. ErrWaitCanceled is passed on at once, also during that time. It takes
+	// the sequencer lock.
 	EndWait(w *Waiter, why error) bool
 
 	// WaitAcked implements WAIT. It waits until the given number of standbys hold a record durably

@@ -21,6 +21,8 @@ type Waiter struct {
 	// Kind names what the command waits for on key i. If one waiter gets nothing from a key, the
 	// others of the same kind are not tried. [WaitTable.Add] calls it, unless it is nil.
 	Kind func(i int) string
+	// Seen is the last record in the log when the command blocked. The sequencer sets it.
+	Seen wal.LSN
 
 	links   []waitLink // one for each key; nil if not blocked
 	arrival uint64

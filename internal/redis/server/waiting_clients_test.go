@@ -126,6 +126,11 @@ func TestRefusedPopDoesNotTimeOut(t *testing.T) {
 		for _, w := range workers {
 			w.expectPrefixes("nil")
 		}
+
+		p.refuse(backend.UnconfirmedError(1)) // some workers exit on an error
+		for _, w := range p.startFleet("BLPOP jobs 0.3") {
+			w.expectClosed()
+		}
 	})
 }
 
