@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/restore/builder"
 	"repld/wal"
 )
 
@@ -31,7 +34,10 @@ func TestVerifyDirChecksStart(t *testing.T) {
 		"maintenance":           {false, garble("maintenance"), exitDifference, "should not be paused"},
 		"token file":            {false, garble("token/00000000000000000001.token"), exitDifference, "1.token"},
 		"token log":             {false, garble("token/raft/a.journal"), exitDifference, "to make this voter rejoin"},
-		"group left out":        {false, garble("../../group-orders/restoring/moving"), exitDifference, "left out its group"},
+		"group not selected": {false, func(g *group) {
+			g.must(builder.MarkUnselected(vfs.Default, filepath.Join(g.dir, "group-orders")))
+		}, exitOK, "has left this group out"},
+		"group left out": {false, garble("../../group-orders/restoring/moving"), exitDifference, "left out its group"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := sample(t)

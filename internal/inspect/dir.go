@@ -32,8 +32,8 @@ func verifyDir(ctx context.Context, dir string, o Options) (Report, error) {
 	if _, err := os.ReadDir(dir); err != nil {
 		return Report{}, fmt.Errorf("%s is not a repld data directory: %w", dir, err)
 	}
-	reports := unfinishedRestores(dir, o.Group)
 	groups, err := GroupDirs(dir, o.Group)
+	reports := unfinishedRestores(dir, o.Group, len(groups) > 0)
 	if err != nil && len(reports) == 0 {
 		return Report{}, err
 	}
@@ -55,8 +55,9 @@ func verifyDir(ctx context.Context, dir string, o Options) (Report, error) {
 }
 
 // unfinishedRestores reports the groups in a data directory, or just the one named only, that do
-// not start because a restore has marked them.
-func unfinishedRestores(dir, only string) (all []GroupReport) {
+// not start because a restore has marked them. One that was left out on purpose is no fault if
+// the report has other groups.
+func unfinishedRestores(dir, only string, hasOthers bool) (all []GroupReport) {
 	// The pattern is valid.
 	marked, _ := fs.Glob(os.DirFS(dir), path.Join(datadir.GroupDirPrefix+"*", datadir.Restoring))
 	for _, marker := range append([]string{datadir.Restoring}, marked...) {
@@ -66,11 +67,16 @@ func unfinishedRestores(dir, only string) (all []GroupReport) {
 			name = datadir.DefaultGroup
 		}
 		found, err := durable.Exists(vfs.Default, marker)
-		if (found || err != nil) && (only == "" || only == name) {
-			g := GroupReport{Group: name}
-			g.fault("restore", fmt.Errorf("%s: %w", filepath.Dir(marker), cmp.Or(err, builder.ErrUnfinished)))
-			all = append(all, g)
+		if (!found && err == nil) || (only != "" && only != name) {
+			continue
 		}
+		g, home := GroupReport{Group: name}, filepath.Dir(marker)
+		if hasOthers && builder.IsUnselected(vfs.Default, home) {
+			g.addCheck("restore", VerdictSkipped, "%s: the restore has left this group out, so it does not start", home)
+		} else {
+			g.fault("restore", fmt.Errorf("%s: %w", home, cmp.Or(err, builder.ErrUnfinished)))
+		}
+		all = append(all, g)
 	}
 	return all
 }

@@ -128,7 +128,12 @@ func (p *CopyPlan) markPending() error {
 		dirs = append(dirs, g.Dir)
 	}
 	for _, g := range p.omitted {
-		dirs = append(dirs, g.Dir)
+		if g.Dir == "" { // it has no place in this directory
+			continue
+		}
+		if err := builder.MarkUnselected(privatefs.Default, g.Dir); err != nil {
+			return err
+		}
 	}
 	for _, dir := range slices.DeleteFunc(dirs, func(dir string) bool { return dir == "" }) {
 		if err := builder.MarkOmitted(privatefs.Default, dir); err != nil {

@@ -32,6 +32,10 @@ import (
 // is being moved.
 const moveTargetFile = "moving"
 
+// unselectedFile is an entry of datadir.Restoring. It says that the operator has left the group
+// out, and that no restore into its directory has begun since.
+const unselectedFile = "unselected"
+
 const maxPathBytes = 64 << 10
 
 // ErrUnfinished means that a directory cannot be opened because a restore into it was interrupted.
@@ -77,6 +81,9 @@ func (r *restorer) createStaging() error {
 		if err := durable.MakeDir(fs, r.path(datadir.Restoring)); err != nil {
 			return err
 		}
+	}
+	if err := fs.RemoveAll(r.path(datadir.Restoring, unselectedFile)); err != nil {
+		return err
 	}
 	r.dir = r.path(datadir.Staging, datadir.Groups, r.Group)
 	err = durable.MakeDir(fs, r.stateOptions().Dir)
@@ -248,6 +255,28 @@ func MarkOmitted(files vfs.FS, dir string) error {
 		return err
 	}
 	return durable.MakeDir(r.fs(), r.path(datadir.Restoring))
+}
+
+// MarkUnselected is like [MarkOmitted] for a group that the operator has not asked for.
+func MarkUnselected(files vfs.FS, dir string) error {
+	marker := filepath.Join(dir, datadir.Restoring)
+	// An earlier marker may be that of an interrupted restore.
+	if found, err := durable.Exists(files, marker); found || err != nil {
+		return err
+	}
+	if err := MarkOmitted(files, dir); err != nil {
+		return err
+	}
+	if found, err := durable.Exists(files, marker); !found || err != nil {
+		return err
+	}
+	return durable.MakeDir(files, filepath.Join(marker, unselectedFile))
+}
+
+// IsUnselected reports whether [MarkUnselected] has marked dir.
+func IsUnselected(files vfs.FS, dir string) bool {
+	found, _ := durable.Exists(files, filepath.Join(dir, datadir.Restoring, unselectedFile))
+	return found
 }
 
 // IsNodeDir reports whether dir is the data directory of a node, or has nothing but the directories
