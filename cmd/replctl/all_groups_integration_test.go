@@ -140,7 +140,8 @@ func TestEveryCommandWithoutGroup(t *testing.T) {
 	asks := []string{
 		"backup create", "backup expire", "backup protect 3f9c0a1b77de", "checkpoints --create", "compact", "demote", "drill", "hold",
 		"import --abort", "import DIR/empty.aof", "import redis://127.0.0.1:1", "promote", "promote --plan", "release", "reseed",
-		"restore DIR/new --as shop-2 --to-lsn 1", "salvage apply NAME", "switchover", "upgrade finalize", "verify --repair-keys",
+		"restore DIR/new --as shop-2 --to-lsn 1", "salvage apply NAME", "salvage give-up NAME",
+		"switchover", "upgrade finalize", "verify --repair-keys",
 		"verify --repair-from a", "watch --from 1-1", "backup delete --generation 1", "purge --force --resume 5",
 		"reshard abort", "reshard check", "reshard cut-over", "reshard release", "reshard retire", "reshard start --from 127.0.0.1:1", "reshard status",
 	}

@@ -1,16 +1,17 @@
 package main
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"repld/internal/operate/cmdline"
 )
 
 // commandLine is a replctl command to print for the operator.
-type commandLine []string
+type commandLine = cmdline.Line
 
 // typedCommand returns the command as it was given, without some flags, and without those that
 // concern only its output.
@@ -53,19 +54,4 @@ func flagWords(f *pflag.Flag) (words []string) {
 		return []string{"--" + f.Name}
 	}
 	return []string{"--" + f.Name + "=" + value}
-}
-
-func (c commandLine) with(words ...string) commandLine { return slices.Concat(c, words) }
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
-// String quotes the words for a POSIX shell.
-func (c commandLine) String() string {
-	words := slices.Clone(c)
-	for i, word := range words {
-		if !plainWord.MatchString(word) {
-			words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-	}
-	return strings.Join(words, " ")
 }

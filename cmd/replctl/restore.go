@@ -42,20 +42,20 @@ A copy:      replctl restore /tmp/look --as shop-look --to-time 10m
 
 With --keys, copy the matching keys that are missing now from an earlier state into the running
 cluster. This is the usual way to undo a mistake: applications keep running, and no other key
-changes. Each key appears whole, with its TTL. Keys that were deleted on purpose since the target
-return too. A client's write always wins, and nothing is merged. A plan ends with its command, which
-also resumes an interrupted run, and returns no key twice. The exit code is 3, and the keys are
-named, if one has not returned or lacks writes. Without an archive, the active's checkpoints and log
-must reach the target.
+changes. Each key appears whole, with its TTL. A client's write always wins, and nothing is merged.
+A plan ends with its command, which also resumes an interrupted run, and returns no key twice. The
+exit code is 3, and the keys are named, if one has not returned or lacks writes. Without an archive,
+the active's checkpoints and log must reach the target.
 
 --before names the mistake instead of its time. It searches the archived log and that of the node
 for the first matching record, in each group. A group without one is left as it is. With --keys,
 matches that are far apart in time are listed and refused, unless you give --since or --after.
 
-If --before names a deletion or a flush, --keys takes each key from just before its own removal. The
-mistake ends at the first pause of its matches, or at --until or --through. --replace then overwrites
-only keys that the mistake has removed. With another target, it sets all matching keys back.
-Keys that other matches have removed for good give the exit code 3, unless you give --routine.
+If --before names a deletion or a flush, only the keys that the mistake has deleted return, each as
+it was just before. The mistake ends at the first pause of its matches, or at --until or --through.
+What a pop, a move or GETDEL has taken is no match. Any other deletion from a selected key, from a
+minute before the mistake on, gives the exit code 3, unless you give --routine. With another target,
+all missing keys return, also those that were deleted on purpose, and --replace sets all others back.
 
 The other forms restore all keys from the newest usable backup before the recovery target, and the
 archived log. They cover all groups, or the one in --group. --to-lsn, --epoch and --backup concern
@@ -69,7 +69,7 @@ their former copies in DATA/replaced.
 
 A group that has records after the target needs --force. It then LOSES ALL WRITES after the target,
 including those that it acknowledges while the copy is built; replctl salvage can reapply them.
-APPLICATIONS MUST STAY STOPPED from the restore until that salvage has ended.
+The group REFUSES WRITES until that salvage has ended, or until replctl salvage give-up.
 --plan builds the copy on this node only, and shows which writes and logins would be lost. It ends
 with the command that restores exactly that state. If a plan of the last day had the same relative
 time, a run that would restore later writes is refused.
@@ -139,8 +139,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			own.AfterByGroup = target.after.byGroup
 			if keys.patterns != nil {
 				own.Force = o.Force
-				r := &keyRestore{app: a, keyFlags: keys, restoreCommands: restoreCommands{cmd, own}}
-				return a.withGroups(cmd.Context(), r.run)
+				return a.restoreKeys(cmd.Context(), keys, restoreCommands{cmd, own})
 			}
 			o.ToLSN, o.ToTime, o.Epoch = to.ToLSN, to.ToTime, to.Epoch
 			o.Progress = func(message string, percent float64) {

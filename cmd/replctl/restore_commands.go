@@ -75,7 +75,7 @@ func (c restoreCommands) withTime(fixed string, without ...string) commandLine {
 	if c.o.Before != "" {
 		flag = "since"
 	}
-	return c.typed(append(without, flag)...).with("--"+flag, fixed)
+	return c.typed(append(without, flag)...).With("--"+flag, fixed)
 }
 
 // typed keeps a password in the URL of --from out of the output.
@@ -107,11 +107,11 @@ func (c restoreCommands) planned(groups []restore.GroupResult) commandLine {
 		if len(c.o.Process.Groups) < 2 || c.o.Group != "" {
 			after = groupLSNs{lsn: groups[0].Position.LSN}
 		}
-		line = c.typed("plan", "timeout", "since", "after").with("--after", after.String())
+		line = c.typed("plan", "timeout", "since", "after").With("--after", after.String())
 	}
 	needsForce := func(g restore.GroupResult) bool { return g.Branch.NeedsForce }
 	if !c.o.Force && slices.ContainsFunc(groups, needsForce) {
-		line = line.with("--force")
+		line = line.With("--force")
 	}
 	return line
 }
@@ -126,7 +126,7 @@ func (c restoreCommands) explain(err error) error {
 	if ok && (len(lacking.Refusals) > 1 || c.o.Ago != "") {
 		needs := lacking.Needs.With(admin.Consents{GiveUp: c.o.GiveUp})
 		return fmt.Errorf("%w\nwith that consent, the command is: %s",
-			err, c.withTime(c.relativeTime(), "give-up").with(needs.Flags()...))
+			err, c.withTime(c.relativeTime(), "give-up").With(needs.Flags()...))
 	}
 	if refusal, ok := errors.AsType[*admin.Error](err); ok && refusal.Reason == restore.ReasonLaterThanPlan {
 		return fmt.Errorf("%w\nto restore what the plan has shown, run: %s\nto use the later time, run: %s",

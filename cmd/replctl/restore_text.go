@@ -24,7 +24,7 @@ const (
 
 // rollbackAdvice precedes the consent to a rollback (R37).
 const rollbackAdvice = "to get keys back while applications keep running, use --keys PATTERN in place of " +
-	"--in-place\nwith --in-place, APPLICATIONS MUST STAY STOPPED from the restore until its salvage has ended"
+	"--in-place\nwith --in-place, WRITES ARE REFUSED from the restore until its salvage has ended"
 
 // restoreReport presents a restore under the cluster's own name.
 type restoreReport struct {
@@ -212,6 +212,9 @@ func (r restoreReport) writeSideEffects(w io.Writer, g restore.GroupResult) {
 func (r restoreReport) writeSalvage(w io.Writer) {
 	retain := r.o.Process.Archive.Retain
 	offered := func(g restore.GroupResult) bool { return g.Branch.Writes > 0 && g.Branch.NotSaved == "" }
+	if slices.ContainsFunc(r.Groups, func(g restore.GroupResult) bool { return g.Branch.Awaits != nil && !g.Earlier }) {
+		fmt.Fprintln(w, "WRITES ARE REFUSED until the salvage has ended; replctl status also shows how to give it up")
+	}
 	switch {
 	case r.o.Plan && !r.stopped && slices.ContainsFunc(r.Groups, offered):
 		fmt.Fprint(w, "replctl salvage could reapply the later writes")
@@ -229,9 +232,8 @@ func (r restoreReport) writeSalvage(w io.Writer) {
 				"salvage their keys with --keys in place of --except")
 		}
 		command := func(verb string) string {
-			return escape.Line(commandLine{"replctl", "salvage", verb}.with(r.salvage...).String())
+			return escape.Line(commandLine{"replctl", "salvage", verb}.With(r.salvage...).String())
 		}
-		fmt.Fprintln(w, "keep the applications stopped until the salvage has ended")
 		fmt.Fprintf(w, "to preview the later writes: %s\n", command("show"))
 		until := ""
 		if retain > 0 {

@@ -79,7 +79,7 @@ func (a *app) reportError(err error) int {
 	var coded *exitCodeError
 	if err != nil && (!errors.As(err, &coded) || coded.err != nil) {
 		fmt.Fprintln(a.err, "replctl:", err)
-		if isUnknownRequest(err) {
+		if admin.IsUnknownRequest(err) {
 			fmt.Fprintln(a.err, "A node is older than this replctl. Use the replctl of its release, "+
 				"or upgrade it: docs/operating/upgrade.md")
 		}

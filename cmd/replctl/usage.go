@@ -96,7 +96,7 @@ func writeUsage(w io.Writer, u admin.UsageResult) {
 	endTable("TYPE", ">KEYS", ">SIZE", ">SHARE", ">WITH TTL")
 
 	for _, p := range u.Prefixes {
-		addSum(p.UsageSum, cmp.Or(usageName(p), "(no prefix)"), fmt.Sprint(p.Database), p.Type)
+		addSum(p.UsageSum, cmp.Or(p.ShownName(), "(no prefix)"), fmt.Sprint(p.Database), p.Type)
 	}
 	if u.OtherPrefixes.Keys > 0 {
 		addSum(u.OtherPrefixes, "(all others)", "-", "-")
@@ -104,16 +104,9 @@ func writeUsage(w io.Writer, u admin.UsageResult) {
 	endTable("PREFIX", ">DB", "TYPE", ">KEYS", ">SIZE", ">SHARE", ">WITH TTL")
 
 	for _, k := range u.LargestKeys {
-		rows = append(rows, []string{cmp.Or(usageName(k), `""`), fmt.Sprint(k.Database), k.Type, bytesize.Format(k.Bytes), formatShare(k.Bytes, u.Total.Bytes)})
+		rows = append(rows, []string{cmp.Or(k.ShownName(), `""`), fmt.Sprint(k.Database), k.Type, bytesize.Format(k.Bytes), formatShare(k.Bytes, u.Total.Bytes)})
 	}
 	endTable("LARGEST KEYS", ">DB", "TYPE", ">SIZE", ">SHARE")
-}
-
-func usageName(r admin.UsageRow) string {
-	if r.Truncated {
-		return r.Name + "..."
-	}
-	return r.Name
 }
 
 func formatShare(part, whole int64) string {

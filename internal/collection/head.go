@@ -46,6 +46,8 @@ type head struct {
 	exists   bool // the key existed when it was opened
 	changed  bool // the meta row must be written
 	shrunk   bool // an element row has been deleted or may have become shorter
+	// least is the number of elements below which some have been removed since the last save.
+	least int
 	// abandoned is set if the collection has been emptied without deleting its rows.
 	abandoned bool
 
@@ -79,6 +81,7 @@ func (h *head) open(rows kv.RowReader, typ kv.Type, key []byte, e kv.Entry, ok b
 		return fmt.Errorf("%w: %s %q", errBadMeta, typ, key)
 	}
 	h.n, h.rest = int(n), b[size:]
+	h.least = h.n
 	return nil
 }
 
@@ -107,10 +110,11 @@ func (h *head) save(bounds []byte) error {
 				return err
 			}
 		}
-		if h.exists {
-			return h.txn.DeleteMeta(h.key)
+		if !h.exists {
+			return nil
 		}
-		return nil
+		defer h.markCut()
+		return h.txn.DeleteMeta(h.key)
 	}
 	return h.writeMetaRow(bounds)
 }
@@ -124,7 +128,16 @@ func (h *head) writeMetaRow(bounds []byte) error {
 	h.body = binary.AppendUvarint(h.body, uint64(h.n))
 	h.body = append(h.body, h.rest...)
 	h.changed = false
+	defer h.markCut()
 	return h.txn.PutCollection(h.key, h.typ, h.body, h.expireAt)
+}
+
+// markCut tells the record if the meta row that it has just changed has lost elements.
+func (h *head) markCut() {
+	if h.n < h.least {
+		h.txn.MarkCut(h.key)
+	}
+	h.least = h.n
 }
 
 // makeWritable copies rest if necessary, and marks the meta row as changed.

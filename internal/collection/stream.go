@@ -85,6 +85,7 @@ func (s *Stream) Add(id StreamID, texts [][]byte) error {
 		s.First = id
 	}
 	s.n++
+	s.least++ // the same command may trim as many
 	s.Last = id
 	s.Added++
 	s.changed = true

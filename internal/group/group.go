@@ -155,6 +155,7 @@ type Group struct {
 	Comparer *archiving.Comparer
 	History  *history.History
 	Salvage  *salvage.Service
+	block    *salvage.WriteBlock
 	Keys     *keyrestore.Service
 	Purge    *purge.Service
 	Drills   *drill.Runner
@@ -307,6 +308,19 @@ func (g *Group) Setting(name string) (value string, ok bool) {
 		g.logger.Warn("failed to read a replicated setting", "name", name, "error", err)
 	}
 	return value, ok && err == nil
+}
+
+// awaitedSalvage returns [admin.NodeStatus.AwaitedSalvage].
+func (g *Group) awaitedSalvage() string {
+	st, err := g.State.Acquire()
+	if err != nil {
+		return ""
+	}
+	defer g.State.Release()
+	v := st.View(time.Now())
+	defer v.Close()
+	why, _ := g.block.Describe(v) // a state that cannot be read has its own alarm
+	return why
 }
 
 // Modules implements server.Options.Modules.

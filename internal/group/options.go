@@ -53,6 +53,9 @@ type Options struct {
 	Joined            bool            // Peers came from the cluster; their number is not checked
 	Slots             *slots.Set      // the configured hash slots; nil if cluster mode is off
 
+	// LastRestore is the restore that has begun the history, if this node has taken part in it.
+	LastRestore admin.Branch
+
 	settings.Apply
 	Sync        settings.Sync            `key:"sync"`
 	Hooks       settings.Hooks           `key:"hooks"`

@@ -86,9 +86,8 @@ func TestWalkEffects(t *testing.T) {
 		return nil
 	})
 	want := []string{
-		`del expiry "old" none "" 5000 0`, `set key "old" string "v" 7000 0`, `set expiry "old" none "" 7000 0`,
-		`del key "old" none "" 0 0`, `del expiry "old" none "" 7000 0`,
-		`set key "" string "empty key" 0 0`, `set key "b" string "" 0 0`, `set system "" none "" 0 2`,
+		`set key "" string "empty key" 0 0`, `set key "b" string "" 0 0`, `del key "old" none "" 0 0`,
+		`del expiry "old" none "" 5000 0`, `del expiry "old" none "" 7000 0`, `set system "" none "" 0 2`,
 	}
 	if err != nil || strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Fatalf("%v\n%s\nwant\n%s", err, strings.Join(got, "\n"), strings.Join(want, "\n"))

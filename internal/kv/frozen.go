@@ -7,6 +7,18 @@ func (t *Txn) AllowWhileFrozen() { t.whileFrozen = true }
 // AllowedWhileFrozen reports whether [Txn.AllowWhileFrozen] was called.
 func (t *Txn) AllowedWhileFrozen() bool { return t.whileFrozen }
 
+// MarkSalvage admits the record although clients are refused until a salvage has ended.
+func (t *Txn) MarkSalvage() { t.isSalvage = true }
+
+// IsSalvage reports whether [Txn.MarkSalvage] was called.
+func (t *Txn) IsSalvage() bool { return t.isSalvage }
+
+// ChangesData reports whether the record changes a key, a database or a function library, as
+// opposed to users, settings, scripts and saved replies.
+func (t *Txn) ChangesData() bool {
+	return len(t.changes)+len(t.owners)+len(t.dbChanges) > 0 || t.cleared || t.libraries
+}
+
 // Invisible reports whether clients cannot notice the removal of such items, so that it may
 // continue while the sequencer is frozen.
 func (w Work) Invisible() bool { return w == WorkGarbage || w == WorkResults || w == WorkAbandoned }

@@ -123,6 +123,7 @@ func (t *Txn) SetLibrary(name string, source []byte, functions []string) error {
 	if err := t.DeleteLibrary(name); err != nil {
 		return err
 	}
+	t.libraries = true
 	sha := sourceSHA(source)
 	for _, f := range functions {
 		if err := t.setRaw(layout.FunctionRow(f), append(append([]byte{0}, sha[:]...), name...)); err != nil {
@@ -146,6 +147,7 @@ func (t *Txn) DeleteLibrary(name string) error {
 // DeleteLibraryOf is like DeleteLibrary for a caller that knows the lower-case names of the
 // library's functions. It does not read those of other libraries.
 func (t *Txn) DeleteLibraryOf(name string, functions []string) error {
+	t.libraries = true
 	for _, f := range functions {
 		if err := t.deleteRaw(layout.FunctionRow(f)); err != nil {
 			return err
@@ -156,6 +158,7 @@ func (t *Txn) DeleteLibraryOf(name string, functions []string) error {
 
 // DropLibraries removes all libraries.
 func (t *Txn) DropLibraries() error {
+	t.libraries = true
 	all := func(_, _ []byte) bool { return true }
 	if err := t.deleteScriptRows('c', all); err != nil {
 		return err

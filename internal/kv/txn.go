@@ -96,6 +96,9 @@ type Txn struct {
 	reserve     func(bytes int) error // see LimitMemory
 	largestRow  int                   // see reserveMemory
 	whileFrozen bool                  // see AllowWhileFrozen
+	isSalvage   bool                  // see MarkSalvage
+	libraries   bool                  // the record changes a function library
+	taking      bool                  // see SetTaking
 	linearized  bool                  // see LinearizeExpiry
 	renewed     []uint64              // see recordTTLRenewal
 }
@@ -110,6 +113,7 @@ type change struct {
 	stale   bool // the deleted key had already expired
 	created bool // the key did not exist before the record
 	newTTL  bool // the key had no TTL before the record
+	loss    layout.Loss
 }
 
 // pointTo makes the change refer to its operation in the payload.
@@ -426,6 +430,7 @@ func (t *Txn) Abort() {
 
 func (t *Txn) end() {
 	t.open, t.sweeps, t.whileFrozen = false, false, false
+	t.taking, t.isSalvage, t.libraries = false, false, false
 	clear(t.appendHooks)
 	t.appendHooks = t.appendHooks[:0]
 	t.payload.Reset(nil)

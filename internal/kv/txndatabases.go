@@ -169,7 +169,9 @@ func (t *Txn) MoveToDB(key []byte, db int) error {
 		}
 	}
 	t.recordTTLRenewal(key, &e)
-	return t.deleteMetaRow(from, e)
+	err = t.deleteMetaRow(from, e)
+	t.markRemoval(from, layout.LostToClient)
+	return err
 }
 
 // Exists reports whether key exists in db after the record that is being committed. It is meant to
@@ -194,6 +196,7 @@ func (t *Txn) notifyTouchedDBs() {
 // logAnnotations returns the annotations that readers of the log need to interpret the record:
 //
 //   - whether it is a conversion, and what has caused it,
+//   - what it deletes,
 //   - the key of each changed collection whose meta row is not in the record,
 //   - swaps and flushes of databases,
 //   - the database of each changed keyspace, if their numbers differ.
@@ -201,7 +204,7 @@ func (t *Txn) logAnnotations() (notes [][]byte) {
 	if t.conversion {
 		notes = append(notes, []byte{layout.NoteConversion})
 	}
-	notes = append(notes, t.origins...)
+	notes = t.appendLossNotes(append(notes, t.origins...))
 	for _, r := range t.removals {
 		notes = append(notes, layout.RemovalNote(r.id, r.elements))
 	}

@@ -168,6 +168,6 @@ func testRestoreKeysInsideFrame(t *testing.T) {
 	a := startThreeNodes(t, nil).nodes["a"]
 	c := a.inlineClient()
 	sendTogether(c, strings.Split(strings.Repeat("INCR n;", 500)+"DEL n;SET m 1;DEL m", ";"))
-	a.expectKeys(a.keysBefore("DEL n", "*"), admin.KeyCounts{Restored: 1})
+	a.expectKeys(a.keysBefore("DEL n", "*"), admin.KeyCounts{Restored: 1, Missed: 1})
 	c.runAll("GET n = 500")
 }

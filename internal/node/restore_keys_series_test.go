@@ -35,18 +35,18 @@ func testRestoreKeysFromTheirRemovals(t *testing.T) {
 	requireRefusal(t, err, "both created and deleted")
 	req.RefuseCreated = false
 	got := a.expectKeys(req, admin.KeyCounts{
-		Restored: 6, Created: 1, Outdated: 1, Emptied: 1, Expired: 1, Differs: 1, Unrelated: 2, Missed: 1,
+		Restored: 4, Created: 1, Expired: 1, Differs: 1, Unrelated: 1, Missed: 4,
 	})
-	for _, want := range []string{"k:new list emptied", "k:stale string outdated", "k:doc ReJSON-RL created", "k:after string missed"} {
+	for _, want := range []string{"k:swapped list missed", "k:doc ReJSON-RL created", "k:after string missed"} {
 		if names := strings.ReplaceAll(fmt.Sprint(got.Listed), " false", ""); !strings.Contains(names, want) {
 			t.Errorf("%s lacks %s", names, want)
 		}
 	}
-	c.runAll(`MGET k:first k:n k:later k:stale k:again = 1 500 1 1 2; LINDEX k:large -1 = last;
-		LINDEX k:large 0 = 1; JSON.GET k:doc = 7; EXISTS k:new k:after k:short = :0; DEL k:large`)
+	c.runAll(`MGET k:first k:n k:again = 1 500 2; LINDEX k:large -1 = last;
+		LINDEX k:large 0 = 1; JSON.GET k:doc = 7; EXISTS k:new k:after k:short k:later k:stale = :0; DEL k:large`)
 
 	req.Replace = true
-	a.expectKeys(req, admin.KeyCounts{Returned: 6, Replaced: 1, Outdated: 1, Emptied: 1, Expired: 1, Unrelated: 2, Missed: 2})
+	a.expectKeys(req, admin.KeyCounts{Returned: 4, Replaced: 1, Expired: 1, Unrelated: 1, Missed: 5})
 	c.runAll("MGET k:again k:spared = 1 2; EXISTS k:large = :0")
 	a.expectReplicasEqual(t)
 }
@@ -61,7 +61,7 @@ func testSecondRunReturnsNoKeyTwice(t *testing.T) {
 	c.runAll("RPUSH busy 2; LPOP busy")
 	a.expectKeys(req, admin.KeyCounts{Restored: 2, Created: 1, Deleted: 1})
 	c.runAll("LPOP idle = 1")
-	a.expectKeys(a.keysBefore("FLUSHDB", "*"), admin.KeyCounts{Restored: 1, Returned: 2})
+	a.expectKeys(a.keysBefore("FLUSHDB", "*"), admin.KeyCounts{Restored: 1, Returned: 2, Outdated: 1})
 	c.runAll("LPOP busy = 1; EXISTS idle = :0")
 }
 
@@ -89,7 +89,7 @@ func testRestoreKeysOfMixedMistake(t *testing.T) {
 	c := a.inlineClient()
 	c.runAll(`MSET k1 1 k2 2 k3 3; HSET k4 a 1 b 2; SELECT 1; SET k1 1; FLUSHDB; SELECT 0; DEL k1; RENAME k2 k3;
 		HDEL k4 a; HDEL k4 b`)
-	a.expectKeys(a.keysBefore("DEL k*", "k*"), admin.KeyCounts{Restored: 4, Missed: 1, Shrunk: 1})
+	a.expectKeys(a.keysBefore("DEL k*", "k*"), admin.KeyCounts{Restored: 3, Unrelated: 1, Missed: 1, Shrunk: 1})
 }
 
 // R36: a DEL passes over an earlier flush only if that has cost none of its keys.
@@ -105,7 +105,7 @@ func testEarlierFlushMatchesIfItCostKeys(t *testing.T) {
 	a.expectKeys(a.keysBefore("CLEAR", "undone"), admin.KeyCounts{Restored: 1})
 	time.Sleep(2 * recovery.BurstPause)
 	c.runAll("RPUSH lost 2; MSET new 2 reloaded 2; DEL undone lost new reloaded")
-	for key, want := range map[string]bool{"undone": false, "new": false, "reloaded": false, "lost": true} {
+	for key, want := range map[string]bool{"undone": false, "new": false, "reloaded": false, "los?": true} {
 		if req := a.keysBefore("DEL "+key, key); (req.LSN < flush) != want {
 			t.Errorf("the target of %s is %d, and the flush is %d", key, req.LSN, flush)
 		}

@@ -10,6 +10,7 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/kv"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery"
 	"repld/internal/recovery/predicate"
 	"repld/test/support/bubble"
 	"repld/wal"
@@ -28,6 +29,7 @@ func (m *testNode) findKeys(to admin.KeyTargetRequest, keys ...string) (req admi
 	}
 	if mistake, invalid := predicate.Parse(to.Before); invalid == nil && mistake.NamesRemovals() {
 		req.Through = found.Mistake.LastLSN
+		req.DeletionsSince = found.Mistake.First.Add(-recovery.LookBack)
 	}
 	return req, err
 }

@@ -125,8 +125,8 @@ func TestSalvageSkippedChanges(t *testing.T) {
 			suffix: "DEL a; FLUSHALL; SET text new", except: "DEL a", conflicts: "text", want: "GET text = old",
 		},
 		"computed strings": {
-			suffix: "MSET t1 old t2 old t3 old t4 old t5 old; DEL text t1 t2 t3 t4 t5; APPEND text x; EXPIRE text 3600;" +
-				"SETBIT t1 1 1; SETRANGE t2 1 x; SET t3 x NX; SETNX t4 x; SET t5 new",
+			suffix: "MSET t1 old t2 old t3 old t4 old; SET t5 old; DEL text t1 t2 t3 t4 t5; APPEND text x;" +
+				"EXPIRE text 3600; SETBIT t1 1 1; SETRANGE t2 1 x; SET t3 x NX; SETNX t4 x; SET t5 new",
 			except: "DEL t*", conflicts: "t1 t2 t3 t4 text", want: "GET text = old; GET t5 = new",
 		},
 		"rename onto an excepted deletion": {

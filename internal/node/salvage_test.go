@@ -49,7 +49,7 @@ func TestSalvageWholeKeys(t *testing.T) {
 		"source deleted since": {suffix: "rename a b", since: "del a", want: sizes{"b": 300}, conflicts: 1},
 		"only source selected": {suffix: "rename a c", keys: "a", want: sizes{"a": 200, "c": 0}, conflicts: 1},
 		"only target selected": {suffix: "rename a c", keys: "c", want: sizes{"a": 200, "c": 0}, conflicts: 1},
-		"source excepted":      {suffix: "rename a c", except: "DEL a", want: sizes{"a": 200, "c": 0}, conflicts: 1},
+		"source excepted":      {suffix: "rename a c", except: "ANY a", want: sizes{"a": 200, "c": 0}, conflicts: 1},
 		"target excepted":      {suffix: "rename a b", except: "SET b", want: sizes{"a": 200, "b": 300}, conflicts: 1},
 		"write before mistake": {suffix: "hset a x 1; del a", except: "DEL a", want: sizes{"a": 201}},
 		"write after mistake":  {suffix: "del s; hset s x 1", except: "DEL s", want: sizes{"s": 3}, conflicts: 1},

@@ -13,7 +13,7 @@ import (
 
 // earlierFlushes follows the flushes that match a DEL before any deletion by name does. One that
 // may have removed a matching key for good remains a match, because it may be the mistake: the
-// deletion may be only the last pop of a queue that began again.
+// deletion may be only that of a key that began again.
 type earlierFlushes struct {
 	filter      predicate.EffectFilter
 	mayHaveKeys bool // a matching key was written, or the search has not seen all records
@@ -40,9 +40,8 @@ func (e *earlierFlushes) addOther(r wal.Record) error {
 	for _, k := range changes.Keys {
 		h := &e.harmful[k.Database]
 		isUndone := origin.Restored.Undoes(h.first) && origin.Restored.Undoes(h.last)
-		// The deletion of one key that was loaded again is the mistake, unless it is a queue.
-		t := k.Entry.Type
-		isReloaded := e.filter.NamesOneKey() && !k.Deleted && t != layout.TypeList && t != layout.TypeSet && t != layout.TypeZSet
+		// The deletion of one key that was loaded again is the mistake.
+		isReloaded := e.filter.NamesOneKey() && !k.Deleted
 		if e.isNamed(k) && (isUndone || isReloaded) {
 			h.first, h.last = 0, 0
 		}

@@ -256,9 +256,6 @@ func (s *Search) addToSeries(match admin.Burst, flushes []layout.Effect) {
 	}
 }
 
-// MatchesKey reports whether Target.Before matches the change of a key.
-func (s *Search) MatchesKey(k *keychange.Key) bool { return s.filter.MatchesKey(k) }
-
 // Databases returns those of the target, unless the mistake begins with a flush. It then returns
 // those that the mistake has flushed, or has deleted a key from. nil stands for all.
 func (s *Search) Databases() (list []int) {

@@ -81,7 +81,7 @@ func (m *deletionModel) write(key string) {
 	}
 }
 
-// noteRemoval counts every deletion during the mistake as part of it, as the log has to.
+// noteRemoval counts every deletion during the mistake as part of it.
 func (m *deletionModel) noteRemoval(key string) {
 	if m.inMistake && m.removed[key] == nil {
 		m.removed[key] = m.present[key]
@@ -98,7 +98,7 @@ func (m *deletionModel) remove(keys ...string) {
 	m.send(args...)
 }
 
-// actAsClient writes, pops or deletes one of some keys.
+// actAsClient writes, takes or deletes one of some keys.
 func (m *deletionModel) actAsClient(keys []string) {
 	key := keys[m.rng.IntN(len(keys))]
 	jobs := m.present[key]
@@ -111,8 +111,11 @@ func (m *deletionModel) actAsClient(keys []string) {
 		m.present[key] = jobs[1:]
 	case kind < 5 && isQueue(key):
 		m.send("LPOP", key)
-		m.noteRemoval(key)
-	case kind == 5:
+		delete(m.present, key)
+	case kind < 5:
+		m.send("GETDEL", key)
+		delete(m.present, key)
+	default:
 		m.remove(key)
 	}
 }
@@ -181,7 +184,7 @@ func (m *deletionModel) run(failOverInMistake bool) {
 		}
 	}
 	actOnAll()
-	if !m.busy { // the log cannot tell pops and the deletions of actLater from the mistake
+	if !m.busy { // the log cannot tell the deletions of actLater from the mistake
 		ends += " --routine"
 	}
 	plan := m.shell(m.node, fmt.Sprintf("replctl restore --keys '%s*' --before 'DEL %[1]s*' --plan%s", m.prefix, ends), 0)
@@ -196,6 +199,11 @@ func (m *deletionModel) run(failOverInMistake bool) {
 	})
 	for range 2 {
 		m.check(m.attempt(command, func(*os.Process) {}))
+	}
+	for _, key := range keys {
+		if m.present[key] == nil && m.removed[key] == nil {
+			m.expect("0", "EXISTS", key) // what clients have taken does not return
+		}
 	}
 }
 

@@ -68,9 +68,11 @@ func TestRestoreKeysPrintsItsNextStep(t *testing.T) {
 	c.do("FLUSHALL")
 	plan = c.shell(n, c.find(c.shell(n, resume, 5), printedRestore), 0)
 	withoutRoutine := strings.Replace(c.find(plan, printedRestore), " --routine", "", 1)
-	c.find(c.shell(n, withoutRoutine, 3), `missed +0 +"user:3"`) // it was "new"
-	c.expect("0", "EXISTS", "user:queue")
-	c.expect("2", "DBSIZE")
+	out = c.shell(n, withoutRoutine, 3)
+	c.find(out, `missed +0 +"user:3"`)
+	c.shell(n, c.find(c.shell(n, c.find(out, printedRestore), 0), printedRestore), 0)
+	c.expect("[1 new 1]", "MGET", "user:2", "user:3", "a,b")
+	c.expect("3", "DBSIZE")
 	c.find(c.shell(n, "replctl restore --keys 'usr:*' --before CLEAR --plan", 3), `NONE MATCHES\s+nothing was changed; check`)
 }
 
@@ -90,7 +92,8 @@ func TestRestoreKeysLeadsOnFromIncompleteRun(t *testing.T) {
 	out := c.shell(n, c.find(plan, printedRestore), 3)
 	c.find(out, `deleted +0 +"busy"`)
 	c.expect("job", "LPOP", "idle")
-	c.shell(n, c.find(c.shell(n, c.find(out, printedRestore), 0), printedRestore), 0)
+	out = c.shell(n, c.find(c.shell(n, c.find(out, printedRestore), 0), printedRestore), 3)
+	c.find(out, `outdated +0 +"busy"`)
 	c.expect("[busy]", "KEYS", "*")
 
 	c.do("MSET", "k1", 1, "k2", 1)
@@ -112,6 +115,24 @@ func TestRestoreKeysLeadsOnFromIncompleteRun(t *testing.T) {
 		c.shell(n, c.find(c.shell(n, c.find(out, printedRestore), 0), printedRestore), 0)
 		c.expect("[1 1]", "MGET", "j1", "j2")
 	}
+}
+
+// R37: the printed command makes keys whole that a loop has cut, or has deleted in steps.
+func TestRestoreKeysLeadsToEarlierValues(t *testing.T) {
+	t.Parallel()
+	c := newUndoCluster(t, harness.Spec{Nodes: harness.Hot("a")}, nil)
+	n := c.active()
+	c.do("HSET", "k:emptied", "a", 1, "b", 2)
+	c.do("SADD", "k:[cut]", "a", "b")
+	c.do("HDEL", "k:emptied", "a")
+	c.do("HDEL", "k:emptied", "b")
+	c.do("SREM", "k:[cut]", "a")
+	const restore = "replctl restore --keys 'k:*' --before 'DEL k:*'"
+	plan := c.shell(n, c.find(c.shell(n, restore, 3), printedRestore), 0)
+	c.shell(n, c.find(plan, printedRestore), 0)
+	c.expect("2", "HLEN", "k:emptied")
+	c.expect("2", "SCARD", "k:[cut]")
+	c.shell(n, restore, 0)
 }
 
 // R37: keys that matches around the range have removed are named, and each remedy ends with 0.

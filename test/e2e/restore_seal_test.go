@@ -28,14 +28,16 @@ func startWithUnarchivedWrite(t *testing.T) *twoShards {
 	return s
 }
 
-// restoreG1 runs a restore in place, and checks its exit code and a part of its output.
-func (s *twoShards) restoreG1(node string, code int, flags, text string) {
+// restoreG1 runs a restore in place, checks its exit code and a part of its output, and returns
+// that.
+func (s *twoShards) restoreG1(node string, code int, flags, text string) string {
 	s.t.Helper()
 	config := s.file(node, "repld.yml")
 	out, err := s.try(node, code, "restore --in-place --group g1 "+flags, "--config", config)
 	if err != nil || !strings.Contains(out, text) {
 		s.t.Fatalf("want %q: %v\n%s", text, err, out)
 	}
+	return out
 }
 
 // R31: a seal outlasts a restart and a coordinator that has lost its disk. The remedy completes the

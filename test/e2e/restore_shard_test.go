@@ -52,7 +52,7 @@ func TestRestoreShard(t *testing.T) {
 
 	s.start("b")
 	s.await("b", 0, "slots status", "a, c, d\n")
-	s.await("b", 0, "status g1", "")
+	s.await("b", 3, "status g1", "replctl salvage give-up g1/")
 	if kept, err := os.ReadDir(s.file("d", "data/replaced/g1")); len(kept) != 1 {
 		t.Errorf("the former copy on d: %v, %v", kept, err)
 	}

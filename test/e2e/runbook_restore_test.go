@@ -67,7 +67,7 @@ func undoFlush(s *site) {
 	a.redis("ACL SETUSER hired on '>secret'", "OK")
 	a.find(a.do(s.section("Find the time of the mistake").next("cart:1", "kept")), "clear: all keys")
 	plan := a.do(page.next())
-	a.find(plan, `(?s)use --keys.*STAY STOPPED.*with 4 writes.*would end: hired.*needs --force`)
+	a.find(plan, `(?s)use --keys.*WRITES ARE REFUSED.*with 4 writes.*would end: hired.*needs --force`)
 	a.redis("DBSIZE", "2")
 
 	restore := page.next("104", a.find(plan, `--after (\d+)`))
@@ -87,7 +87,8 @@ func undoFlush(s *site) {
 	discard := b.find(b.do(restore), `(?s)already restored.*( --discard \w+)`)
 	a.redis("EXISTS kept visits later", "3")
 	if !testing.Short() {
-		a.do(restore + discard)
+		name := a.find(a.do(restore+discard), `salvage apply (\S+)`)
+		a.do(s.section("Roll the cluster back").says("replctl salvage give-up NAME", "NAME", name))
 		a.redis("EXISTS kept visits later", "2")
 		a.find(a.do(restore+discard), "already restored")
 	}

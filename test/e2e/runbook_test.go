@@ -41,14 +41,15 @@ var (
 
 // untypedSections gives the reason for each section that names a command, but is not typed.
 var untypedSections = map[string]string{
-	"backup-and-restore.md#Backup and restore":     "introduces the page",
-	"emergency.md#Data was deleted or overwritten": "links to the procedures",
-	"archive.md#Monitor archiving":                 "describes lines of the status",
-	"archive.md#Azure Blob Storage":                "needs the emulator; the tests of make test-azure use it",
-	"members.md#Add, replace and remove nodes":     "introduces the page",
-	salvageReference + "#Salvage":                  "introduces the page",
-	salvageReference + "#How long salvage works":   "describes a line of the status",
-	salvageReference + "#Resolve a conflict":       "undo-flush types the command from the guide",
+	"backup-and-restore.md#Backup and restore":        "introduces the page",
+	"emergency.md#Data was deleted or overwritten":    "links to the procedures",
+	"archive.md#Monitor archiving":                    "describes lines of the status",
+	"archive.md#Azure Blob Storage":                   "needs the emulator; the tests of make test-azure use it",
+	"members.md#Add, replace and remove nodes":        "introduces the page",
+	salvageReference + "#Salvage":                     "introduces the page",
+	salvageReference + "#How long salvage works":      "describes a line of the status",
+	salvageReference + "#Writes wait for the salvage": "TestWritesWaitForEachRollback types both commands",
+	salvageReference + "#Resolve a conflict":          "undo-flush types the command from the guide",
 }
 
 // TestRunbooks follows each runbook on a site of its own. They mostly wait, so more of them run at

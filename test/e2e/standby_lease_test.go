@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"testing"
 	"time"
 
@@ -57,6 +58,7 @@ func TestStandbyLeaseAcrossRestore(t *testing.T) {
 	cluster.Must(t, json.Unmarshal([]byte(out), &status))
 	target := max(status.Nodes[0].Committed, status.Nodes[1].Committed, status.Nodes[2].Committed)
 	writeAndReadLocally("replaced")
-	s.restoreG1("a", 0, fmt.Sprint("--force --to-lsn ", target), "gave up")
+	out = s.restoreG1("a", 0, fmt.Sprint("--force --to-lsn ", target), "gave up")
+	s.ctl("a", 0, "salvage give-up "+regexp.MustCompile(`salvage apply (\S+)`).FindStringSubmatch(out)[1])
 	writeAndReadLocally("restored")
 }

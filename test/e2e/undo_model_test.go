@@ -76,11 +76,11 @@ func (m *undoModel) write(count, size int) {
 	active := m.active()
 	for range count {
 		key := fmt.Sprint("key:", len(m.writes))
-		pairs := []any{key, strings.Repeat("v", size)}
 		if m.rng.IntN(3) == 0 {
-			pairs = append(pairs, sharedKey, key)
+			cluster.Must(m.t, active.Redis().Set(m.t.Context(), sharedKey, key, 0).Err())
+			m.last = &modelRecord{parent: m.last}
 		}
-		cluster.Must(m.t, active.Redis().MSet(m.t.Context(), pairs...).Err())
+		cluster.Must(m.t, active.Redis().Set(m.t.Context(), key, strings.Repeat("v", size), 0).Err())
 		m.last = &modelRecord{parent: m.last, keys: []string{key}, lsn: m.committed(), after: time.Now()}
 		m.writes = append(m.writes, m.last)
 	}
@@ -118,6 +118,7 @@ func (m *undoModel) restoreOn(n *cluster.Node) {
 	m.last = target
 	m.restored = true
 	m.WaitHealthy()
+	cluster.Must(m.t, m.active().GiveUpSalvages(m.t.Context()))
 }
 
 func (m *undoModel) restoreAfterPowerFailure() {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -77,6 +78,9 @@ func TestUndoFlushOfShards(t *testing.T) {
 		}
 	}
 	out := c.shell(a, c.find(c.shell(a, page.next(), 0), printedRestore), 0)
+	for _, name := range regexp.MustCompile(`g\d/\S+`).FindAllString(c.find(out, printedSalvage), -1) {
+		c.shell(a, "replctl salvage give-up "+name, 0)
+	}
 	fill("later")
 	c.shell(c.Node("b"), c.find(out, printedSalvage)+" --limit 1", 0)
 	for _, group := range groups {
@@ -193,6 +197,7 @@ func TestSalvageResolvesConflicts(t *testing.T) {
 	c.do("INCR", "fresh")
 	out := c.shell(n, "replctl restore --in-place --before 'SET mark' --force", 0)
 	name := c.find(out, `salvage apply (\S+)`)
+	c.shell(n, "replctl salvage give-up "+name, 0)
 	c.do("INCRBY", "counter", 0) // a first write of the undone value could be a salvage by 0.6.0
 	write(4)
 	c.do("JSON.SET", "doc", "$.name", `"newer"`)

@@ -67,6 +67,9 @@
 // record-notes/ holds an archived log whose records name their channels or their restore, for
 // TestChannelAndRestoreNotes.
 //
+// losses/ holds an archived log with each form of the note on losses, the raise of a state of
+// version 5, and the setting of an awaited salvage, for TestLossesAndAwaitedSalvage.
+//
 // restored/ holds the archive and the record of a cluster that was restored under its own name, for
 // TestRestoredCluster.
 //

@@ -25,6 +25,7 @@ type restoreResult struct {
 	} `json:"digest"`
 	Local    string                  `json:"local"`
 	Standbys []admin.PreparedStandby `json:"standbys"`
+	Branch   admin.Branch            `json:"branch"`
 }
 
 // notEmpty is part of the error that replctl restore prints if the directory has data.

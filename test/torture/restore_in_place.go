@@ -132,6 +132,12 @@ func (c *restoreRun) restoreInPlace(point recoveryPoint) (sources map[string]str
 	if r.Digest.Hash != point.digest {
 		return nil, fmt.Errorf("%s gives the digest %s, expected %s", target, r.Digest.Hash, point.digest)
 	}
+	for _, undone := range r.Branch.Awaits {
+		req := admin.SalvageRequest{Name: undone.Name, GiveUp: true}
+		if _, err := admin.Salvage.Call(c.ctx, c.active.Admin(), req, nil); err != nil {
+			return nil, err
+		}
+	}
 	sources = map[string]string{c.active.Name: r.Local}
 	for _, standby := range r.Standbys {
 		sources[standby.Node] = standby.From

@@ -209,6 +209,9 @@ func (b *recoveryBench) longestPause(ctx context.Context, last <-chan struct{}) 
 	written := time.Now()
 	for node := 0; sleep.For(ctx, 50*time.Millisecond) == nil; {
 		if err := b.writeProbe(ctx, b.members()[node]); err != nil {
+			if strings.Contains(err.Error(), "MISCONF") { // a salvage is not part of the pause
+				_ = b.members()[node].GiveUpSalvages(ctx)
+			}
 			node = (node + 1) % b.dataNodes
 			continue
 		}

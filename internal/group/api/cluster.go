@@ -83,6 +83,9 @@ func summarizeCluster(c *admin.ClusterStatus) {
 		if n.NotServing != "" {
 			c.RaiseAlarm("not-serving "+n.Node, n.Node+": the active cannot serve: "+n.NotServing)
 		}
+		if n.AwaitedSalvage != "" {
+			c.RaiseAlarm("awaits-salvage", n.AwaitedSalvage)
+		}
 	}
 	if i := slices.IndexFunc(c.Nodes, isNamed(c.Active)); i >= 0 {
 		addObservedLag(c, c.Nodes[i])

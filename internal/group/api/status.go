@@ -48,7 +48,8 @@ type Reporter struct {
 	Size    func() kv.SizeStatus // the applied size limit, and the size of the data
 	Closed  func() string        // see admin.NodeStatus.Closed
 
-	SalvageLog func() *admin.SalvageLog
+	SalvageLog     func() *admin.SalvageLog
+	AwaitedSalvage func() string
 	// Unacknowledged reports whether a quarantined range is known to have no acknowledged write.
 	Unacknowledged func(wal.Diverged) bool
 
@@ -167,6 +168,7 @@ func (rp *Reporter) NodeStatus() admin.NodeStatus {
 		s.Standbys = rp.standbyStatuses(s)
 		s.NotServing = rp.servingProblem(s)
 		s.Closed = rp.Closed()
+		s.AwaitedSalvage = rp.AwaitedSalvage()
 	} else {
 		rp.fillStandbyStatus(&s)
 	}

@@ -1,6 +1,7 @@
 package keyrestore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -10,7 +11,6 @@ import (
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/internal/recovery"
-	"repld/internal/recovery/predicate"
 	"repld/wal"
 )
 
@@ -18,55 +18,33 @@ import (
 // the earlier ones, so it does not depend on the [fate].
 type sinceStart struct {
 	Changed  bool
-	Returned bool // an earlier attempt has written one
-	OneJob   bool // as in [fate]
-
-	BeganWithMatch bool   // the first has removed the key, and matches
-	Losses         losses // by the others
+	Returned bool // an earlier attempt has written it
+	Expired  bool // before any other change
+	Losses   losses
+	LostAt   wal.LSN // the first record with one of them
 }
 
-func (s *sinceStart) add(
-	k *keychange.Key, origin layout.Origin, run layout.RestoreSource, mistake predicate.EffectFilter,
-) {
-	switch {
-	case !k.Deleted:
-		s.Returned = s.Returned || origin.Restored == run
-		s.OneJob = hasOneJob(k.Entry)
-	case origin.Eviction || !mistake.NamesRemovals() || !mistake.MatchesKey(k):
-	case s.Changed:
-		s.Losses |= lossAfterStart(s.OneJob)
-	default:
-		s.BeganWithMatch = true
+func (s *sinceStart) add(c change, origin layout.Origin, run layout.RestoreSource) {
+	if origin.Expiry {
+		s.Expired = s.Expired || !s.Changed
+		return
 	}
 	s.Changed = true
-}
-
-// losses returns what the matches have cost. oneJob describes the key before the first record.
-func (s sinceStart) losses(oneJob bool) losses {
-	if s.BeganWithMatch {
-		return s.Losses | lossAfterStart(oneJob)
+	s.Returned = s.Returned || origin.Restored == run
+	if c.loss != 0 {
+		s.Losses |= c.loss &^ mayBeTaken
+		s.LostAt = cmp.Or(s.LostAt, c.lsn)
 	}
-	return s.Losses
-}
-
-func lossAfterStart(oneJob bool) losses {
-	if oneJob {
-		return lostLastJob
-	}
-	return lostAfterStart
 }
 
 // changedKeys marks the selected keys that records since the start of a run have changed.
 type changedKeys struct {
-	history  recovery.NodeLog
-	selected selection
-	marks    *marks
-	source   layout.RestoreSource // of the run
-	at       wal.Position         // the log is read up to here
-	own      wal.LSN              // this attempt's last record, to whose keys it never returns
-	flushed  [kv.Databases]bool   // or swapped
-
-	mistake predicate.EffectFilter
+	history recovery.NodeLog
+	fates   *tracer // only for its rule and its selection
+	marks   *marks
+	at      wal.Position       // the log is read up to here
+	own     wal.LSN            // this attempt's last record, to whose keys it never returns
+	flushed [kv.Databases]bool // or swapped
 }
 
 // follow reads the log up to end, and reports its share of that to report.
@@ -89,7 +67,7 @@ func (c *changedKeys) add(r wal.Record, written time.Time) error {
 		return nil
 	}
 	changes, err := keychange.DecodeWithOrigin(r, written)
-	if err != nil || changes.Conversion || changes.Origin.Expiry {
+	if err != nil || changes.Conversion {
 		return err
 	}
 	for _, e := range changes.Databases {
@@ -98,10 +76,11 @@ func (c *changedKeys) add(r wal.Record, written time.Time) error {
 		}
 	}
 	for _, k := range changes.Keys {
-		if !c.selected.has(k.Name) {
+		if !c.fates.selected.has(k.Name) || (changes.Origin.Expiry && !k.Deleted) {
 			continue
 		}
-		err := c.marks.update(k.Name, func(m *mark) { m.Since.add(k, changes.Origin, c.source, c.mistake) })
+		change := c.fates.changeOf(r.LSN, k, changes.Origin)
+		err := c.marks.update(k.Name, func(m *mark) { m.Since.add(change, changes.Origin, c.fates.source) })
 		if err != nil {
 			return err
 		}

@@ -8,16 +8,8 @@ type keyFacts struct {
 	exists    bool
 	same      bool // it has the earlier value and TTL
 	changed   bool // since the start
-	returned  bool // an earlier attempt has written it
+	returned  bool // an earlier attempt or another run has written it
 	unrelated bool // the mistake is a removal of other keys
-	routine   bool // a routine deletion has removed it
-}
-
-// addLog adds what the log says.
-func (f *keyFacts) addLog(a account) {
-	f.returned = a.since.Returned || a.Returned
-	f.unrelated = a.hasSeries && !a.isRemoved()
-	f.routine = a.routine && a.Losses&(lostUnchanged|lostLastJob|lostOutside) != 0
 }
 
 // decide returns what happens to a key.
@@ -29,7 +21,7 @@ func decide(f keyFacts, replace bool) admin.KeyVerdict {
 		return admin.KeyExpired
 	case f.same:
 		return admin.KeySame
-	case f.unrelated && (f.exists || f.changed || f.routine):
+	case f.unrelated:
 		return admin.KeyUnrelated
 	case f.changed && f.exists:
 		return admin.KeyWritten

@@ -1,5 +1,6 @@
 // Package keyrestore copies keys from an earlier state into the running group, for replctl restore
-// --keys (R37). It runs on the active, and writes ordinary records.
+// --keys (R37). It runs on the active, and writes ordinary records. Package restore/keys is its
+// caller.
 //
 // A run is three requests. The caller keeps their results and the nodes keep nothing, so any later
 // active can resume it:
@@ -20,11 +21,12 @@
 // Most keys are not written between the target and their removal, and come from the target.
 // [lateValues] saves the others. Both keep their data on disk, because it can exceed the memory.
 //
-// # Every match is accounted for
+// # Every deletion is accounted for
 //
-// Matches also occur just before the target, after the series and after the start, and in databases
-// and groups that the series has spared. Each adds to the [losses] of its key. [account.problem] is
-// the one rule that names keys: a loss is reported unless [account.excused] has a reason for it.
+// A record says what it deletes, as opposed to what a client takes ([layout.NoteLoss]). The run
+// undoes one deletion of a key: its first match in the series. Each other one that counts
+// ([tracer.changeOf]) adds to the [losses] of its key, and [account.problem] then names the key. So
+// it does if a record without the note leaves a doubt.
 //
 // The records of a run have a [layout.NoteRestored], by which a later attempt or run tells a queue
 // that has returned and was drained from one that has not returned.

@@ -13,25 +13,27 @@ import (
 	"repld/wal"
 )
 
-// operation is what has truly happened to a key. Several have the same record.
+// operation is what has truly happened to a key.
 type operation string
 
 const (
-	opWrite      operation = "write"  // SET, or a push or addition of one element
-	opPop        operation = "pop"    // a client takes one of several elements
-	opTrim       operation = "trim"   // the mistake removes one of several elements
-	opTake       operation = "take"   // a client takes all: a last pop, or GETDEL
-	opDel        operation = "del"    // by the mistake
-	opRenameOver operation = "rename" // the mistake moves another key here
-	opFlush      operation = "flush"
-	opExpire     operation = "expire" // the TTL of its last value passes, even if that is removed
-	opRun        operation = "run"    // a run writes the key
+	opWrite     operation = "write"   // SET, or a push of one element
+	opPop       operation = "pop"     // a client takes one element, or uses GETDEL
+	opTrim      operation = "trim"    // one element is deleted
+	opDel       operation = "del"     // the key is deleted
+	opPopAndDel operation = "pop+del" // both in one transaction
+	opRewrite   operation = "rewrite" // one transaction deletes and creates it
+	opFlush     operation = "flush"
+	opExpire    operation = "expire" // the TTL of its last value passes, even if that is removed
+	opRun       operation = "run"    // a run writes the key
 )
+
+var clientOperations = []operation{opWrite, opPop, opTrim, opDel, opPopAndDel, opRewrite, opFlush, opExpire}
 
 type phase int
 
 const (
-	earlier    phase = iota // before --since
+	earlier    phase = iota // in the minute before the range
 	series                  // a run here has a shorter range
 	later                   // a run here has the same range, and its own start
 	afterStart              // a run here is an earlier attempt
@@ -47,6 +49,8 @@ type trueValue struct {
 func (v trueValue) isAbsent() bool { return v.elements == 0 }
 func (v trueValue) size() int      { return bits.OnesCount32(v.elements) }
 
+func (v trueValue) withoutOne() uint32 { return v.elements & (v.elements - 1) }
+
 type event struct {
 	op            operation
 	phase         phase
@@ -59,6 +63,7 @@ type setting struct {
 	typ              kv.Type
 	byName           bool // the mistake is DEL k*, and not CLEAR
 	routine, replace bool
+	isOld            bool // the records have no note of their losses
 }
 
 // history is that of one key. Event i has the LSN 2i+3. The even LSNs stand for records of other
@@ -109,10 +114,6 @@ func (h *history) hasExpired(v trueValue) bool {
 	return false
 }
 
-func (h *history) matches(e event) bool {
-	return e.op == opFlush || (h.byName && (e.op == opDel || e.op == opTake))
-}
-
 // next returns the event of a client's operation, if that is possible now.
 func (h *history) next(op operation, p phase) (e event, ok bool) {
 	n := len(h.events)
@@ -126,19 +127,19 @@ func (h *history) next(op operation, p phase) (e event, ok bool) {
 		}
 		return e, true
 	case opPop, opTrim:
-		e.after.elements = now.elements & (now.elements - 1)
-		return e, now.size() > 1 && (op == opPop || p <= series)
-	case opRenameOver: // outside the series, it is a write like any other
+		e.after.elements = now.withoutOne()
+		return e, !now.isAbsent() && (op == opPop || h.typ != kv.TypeString)
+	case opPopAndDel:
+		return e, now.size() > 1
+	case opRewrite: // in an old record of a string, it is the same as SET
 		e.after = trueValue{fresh, n + 1}
-		return e, !now.isAbsent() && h.byName && p == series
+		return e, !now.isAbsent() && !(h.isOld && h.typ == kv.TypeString)
 	case opExpire: // the model has no clock by which a value could expire during the last attempt
 		return e, p < afterWrite && !h.hasExpired(now) && (n > 0 || !now.isAbsent())
 	case opFlush: // after the start, it ends the run
 		return e, !now.isAbsent() && p < afterStart
-	case opDel:
-		return e, !now.isAbsent() && h.byName
 	default:
-		return e, !now.isAbsent() && h.typ != kv.TypeStream
+		return e, !now.isAbsent()
 	}
 }
 
@@ -149,7 +150,7 @@ func (h *history) enumerate(n int, p phase, check func(isNamed bool)) {
 		then()
 		h.events = h.events[:len(h.events)-1]
 	}
-	for _, op := range []operation{opWrite, opPop, opTrim, opTake, opDel, opRenameOver, opFlush, opExpire} {
+	for _, op := range clientOperations {
 		if e, ok := h.next(op, p); ok && n > 0 {
 			with(e, func() { h.enumerate(n-1, p, check) })
 		}
@@ -184,20 +185,22 @@ func (h *history) enumerate(n int, p phase, check func(isNamed bool)) {
 	}
 }
 
-func (h *history) entryOf(v trueValue) kv.Entry {
-	return kv.Entry{Type: h.typ, Value: []byte{0, byte(v.size())}}
+var lossOf = map[operation]layout.Loss{
+	opTrim: layout.LostElements, opDel: layout.LostValue, opRewrite: layout.LostValue,
+	opPopAndDel: layout.LostValue | layout.LostToClient, opExpire: layout.LostValue,
 }
 
 // recordOf returns all that the log has of an event.
 func (h *history) recordOf(e event) keychange.Record {
-	k := &keychange.Key{Name: modelKey, Meta: true, Deleted: e.after.isAbsent(), Entry: h.entryOf(e.after)}
+	k := &keychange.Key{Name: modelKey, Meta: true, Deleted: e.after.isAbsent(), Loss: lossOf[e.op]}
+	if h.isOld && e.op != opRun && (k.Deleted || h.typ != kv.TypeString) {
+		k.Loss = layout.LostUnknown
+	}
+	k.Taken = k.Deleted && k.Loss == 0
 	r := keychange.Record{Keys: []*keychange.Key{k}, Origin: layout.Origin{Restored: e.source, Expiry: e.op == opExpire}}
 	switch {
 	case e.op == opFlush:
 		return keychange.Record{Databases: []layout.Effect{keychange.FlushOf(0)}}
-	case e.op == opRenameOver:
-		r.Keys = append(r.Keys, &keychange.Key{Name: keychange.Name{Key: "k2"}, Deleted: true})
-		r.Origin.Sources = []layout.SourceKey{{Key: []byte("k2")}}
 	case e.op == opExpire && e.before.isAbsent():
 		r.Keys = nil
 	}
@@ -216,6 +219,7 @@ func (h *history) endOf(p phase) (n int) {
 type modelRun struct {
 	*history
 	account
+	fates   *tracer
 	source  layout.RestoreSource
 	value   trueValue // that would return
 	isNamed bool
@@ -226,19 +230,17 @@ func (h *history) decide(p phase) *modelRun {
 	target, start := h.endOf(earlier), h.endOf(later)
 	r := &modelRun{history: h, value: h.valueBefore(target)}
 	r.source = layout.RestoreSource{Target: wal.LSN(2*target + 1), Through: wal.LSN(2*h.endOf(series) + 2)}
-	r.account = account{hasSeries: true, routine: h.routine}
+	r.account = account{routine: h.routine}
 	var i int
 	t := &tracer{
 		selected: h.keys, restored: h.keys.databases, mistake: h.mistake, source: r.source, table: fateMap{},
-		inTarget: func(keychange.Name) (kv.Entry, bool, error) {
-			v := h.valueBefore(target)
-			return h.entryOf(v), !v.isAbsent(), nil
-		},
+		inTarget: func(keychange.Name) (bool, error) { return !h.valueBefore(target).isAbsent(), nil },
 		keep: func(name keychange.Name, _ fate) error {
 			r.value = h.valueBefore(i)
 			return nil
 		},
 	}
+	r.fates = t
 	for i = range start {
 		if err := t.add(wal.LSN(2*i+3), h.recordOf(h.events[i])); err != nil {
 			h.t.Fatal(err)
@@ -248,12 +250,10 @@ func (h *history) decide(p phase) *modelRun {
 		t.includeFlushes(0, &r.fate)
 	}
 	r.follow(start)
-	if r.mayBeDrained() {
-		r.value = trueValue{}
-	}
 	if now := h.valueBefore(len(h.events)); !r.value.isAbsent() {
 		facts := keyFacts{expired: h.hasExpired(r.value), exists: !now.isAbsent(), same: now == r.value, changed: r.since.Changed}
-		facts.addLog(r.account)
+		facts.returned = r.since.Returned || r.Returned
+		facts.unrelated = !r.isRemoved()
 		r.verdict = decide(facts, h.replace)
 	}
 	r.isNamed = r.problem() != "" || (len(t.outsideFlushes) > 0 && !h.routine)
@@ -262,11 +262,9 @@ func (h *history) decide(p phase) *modelRun {
 
 // follow reads the events from one on, which are after the start.
 func (r *modelRun) follow(from int) {
-	for _, e := range r.events[from:] {
-		if record := r.recordOf(e); e.isOwn {
-			r.OneJob = hasOneJob(r.entryOf(e.after))
-		} else if e.op != opExpire {
-			r.since.add(record.Keys[0], record.Origin, r.source, r.mistake)
+	for i := from; i < len(r.events); i++ {
+		if e, record := r.events[i], r.recordOf(r.events[i]); !e.isOwn && record.Keys != nil {
+			r.since.add(r.fates.changeOf(wal.LSN(2*i+3), record.Keys[0], record.Origin), record.Origin, r.source)
 		}
 	}
 }
@@ -280,5 +278,5 @@ func (r *modelRun) event(p phase) (event, bool) {
 func (r modelRun) isNamedAtEnd(decidedAt int) bool {
 	r.follow(decidedAt)
 	r.verdict = ""
-	return r.isNamed || r.problemAtEnd(!r.value.isAbsent()) != ""
+	return r.isNamed || r.problem() != ""
 }

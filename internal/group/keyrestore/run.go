@@ -113,12 +113,9 @@ func (r *run) buildAndCopy(ctx context.Context, mistake predicate.EffectFilter, 
 	}
 	r.fates = &tracer{
 		selected: scope, mistake: mistake, source: r.source, table: r.marks, keep: r.keepLate,
-		inTarget: func(name keychange.Name) (kv.Entry, bool, error) { return r.inTarget(name, r.began) },
+		restored: r.selected.databases, inTarget: r.inTarget,
 	}
-	r.changed = &changedKeys{
-		history: r.o.History, selected: scope, marks: r.marks, source: r.source, at: r.req.Start,
-		mistake: mistake,
-	}
+	r.changed = &changedKeys{history: r.o.History, fates: r.fates, marks: r.marks, at: r.req.Start}
 	// A run that cannot be resumed ends before its download.
 	if err := r.changed.follow(ctx, r.o.Store.State.Applied().LSN, r.report); err != nil {
 		return err
@@ -142,7 +139,6 @@ func (r *run) buildAndCopy(ctx context.Context, mistake predicate.EffectFilter, 
 	}
 	r.late = &lateValues{Service: r.Service, target: r.past}
 	defer r.late.close()
-	r.fates.restored = r.selected.databases
 	if err := r.trace(ctx, b.state.Point.At); err != nil {
 		return err
 	}

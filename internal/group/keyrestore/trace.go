@@ -1,11 +1,9 @@
 package keyrestore
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"repld/internal/kv"
@@ -90,45 +88,65 @@ func (r *run) keepLate(name keychange.Name, f fate) error {
 	return r.late.keep(name)
 }
 
-// inTarget returns the entry of a key in the target, unless that had expired at the time now.
-func (r *run) inTarget(name keychange.Name, now time.Time) (kv.Entry, bool, error) {
-	if !slices.Contains(r.fates.restored, name.Database) {
-		return kv.Entry{}, false, nil
-	}
-	v := r.past.View(now)
+// inTarget reports whether the target has a key that had not expired when the mistake began.
+func (r *run) inTarget(name keychange.Name) (bool, error) {
+	v := r.past.View(r.began)
 	v.SelectDB(name.Database)
-	e, exists, err := v.Get([]byte(name.Key))
-	e.Value = bytes.Clone(e.Value)
-	return e, exists, errors.Join(err, v.Close())
+	exists, err := v.Exists([]byte(name.Key))
+	return exists, errors.Join(err, v.Close())
 }
 
-// traceEarlier gives r.fates the records from r.req.MatchesSince to the target.
+// traceEarlier gives r.fates the records before the target that count. If it cannot read them all,
+// the keys can still return, but the result says so.
 func (r *run) traceEarlier(ctx context.Context) error {
-	since, end := r.req.MatchesSince, r.req.LSN
+	matches, deletions, end := r.req.MatchesSince, r.req.DeletionsSince, r.req.LSN
+	since := cmp.Or(matches, deletions)
 	if since.IsZero() || r.req.Routine {
 		return nil
 	}
-	from, logs, err := r.o.History.Seek(ctx, 0, since, end)
-	if err != nil {
-		return err
+	if !deletions.IsZero() && deletions.Before(since) {
+		since = deletions
 	}
-	unread, err := recovery.Scan(from, func(f *wal.Frame) error {
-		return f.Each(func(record wal.Record) error {
+	from, logs, unreadable := r.o.History.Seek(ctx, 0, since, end)
+	reachesBack := from.LSN == 0 || deletions.IsZero()
+	var failed error
+	addFrame := func(f *wal.Frame) error {
+		reachesBack = reachesBack || f.Time.Before(deletions)
+		failed = f.Each(func(record wal.Record) error {
 			if r.pace.yield(ctx); record.LSN > end || f.Time.Before(since) {
 				return context.Cause(ctx)
 			}
-			changes, err := keychange.DecodeWithOrigin(record, f.Time)
-			return cmp.Or(err, r.fates.add(record.LSN, changes))
+			return r.traceEarlierRecord(record, f.Time)
 		})
-	}, logs...)
+		return failed
+	}
+	var unread []recovery.Unread
+	if unreadable == nil {
+		unread, unreadable = recovery.Scan(from, addFrame, logs...)
+	}
 	if len(unread) > 0 {
 		r.result.UnreadFrom = unread[0].First
+	} else if unreadable != nil || !reachesBack {
+		r.result.UnreadFrom = max(from.LSN, 1)
 	}
-	return cmp.Or(context.Cause(ctx), err)
+	return cmp.Or(context.Cause(ctx), failed)
+}
+
+func (r *run) traceEarlierRecord(record wal.Record, written time.Time) error {
+	changes, err := keychange.DecodeWithOrigin(record, written)
+	if since := r.req.MatchesSince; since.IsZero() || written.Before(since) {
+		changes.Databases = nil // the search has found that these flushes have cost no selected key
+	}
+	for _, k := range changes.Keys {
+		if written.Before(r.req.DeletionsSince) && !r.fates.mistake.MatchesKey(k) {
+			k.Loss = 0
+		}
+	}
+	return cmp.Or(err, r.fates.add(record.LSN, changes))
 }
 
 // nameOthers completes the account at the end of a run. It names the keys of which the run has no
-// value, and those that a match has removed after their verdict.
+// value, and those that have lost something after their verdict.
 func (r *run) nameOthers(ctx context.Context) error {
 	if r.req.Before == "" {
 		return nil
@@ -136,7 +154,14 @@ func (r *run) nameOthers(ctx context.Context) error {
 	for _, db := range r.fates.selected.databases {
 		err := r.marks.each(db, func(name keychange.Name, m mark) error {
 			r.pace.yield(ctx)
-			return cmp.Or(context.Cause(ctx), r.nameOther(name, m))
+			a := account{fate: m.Fate, since: m.Since, routine: r.req.Routine}
+			if a.Known {
+				r.fates.includeFlushes(db, &a.fate)
+			}
+			if problem := a.problem(); problem != "" && !m.Named {
+				r.nameProblem(problem, name, typeName(a.Type), a)
+			}
+			return context.Cause(ctx)
 		})
 		if err != nil {
 			return err
@@ -148,29 +173,9 @@ func (r *run) nameOthers(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) nameOther(name keychange.Name, m mark) error {
-	a := r.accountOf(m.Fate, m.Since, "")
-	if a.Known {
-		r.fates.includeFlushes(name.Database, &a.fate)
+func typeName(t kv.Type) string {
+	if t == 0 {
+		return ""
 	}
-	// Most keys end here, without a look at the target. Of any that the series has removed, the run
-	// has a value, unless it may be drained.
-	hasValue := a.isRemoved() && !a.mayBeDrained()
-	if m.Named || a.problemAtEnd(hasValue) == "" {
-		return nil
-	}
-	e, inTarget, err := r.inTarget(name, time.Unix(0, 0)) // the walk includes expired keys
-	if inTarget && !a.isRemoved() {
-		hasValue = true
-		r.fates.includeFlushes(name.Database, &a.fate)
-	}
-	typ := ""
-	if t := cmp.Or(a.Type, e.Type); t != 0 {
-		typ = t.String()
-	}
-	if hasValue {
-		a.verdict = admin.KeyRestored
-	}
-	r.nameProblem(a.problemAtEnd(hasValue), name, typ, a)
-	return err
+	return t.String()
 }

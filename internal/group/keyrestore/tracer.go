@@ -18,23 +18,24 @@ type fateTable interface {
 }
 
 // tracer finds the [fate] of each selected key. It takes every record up to the start of the run,
-// from the target or an earlier match, and uses no clock or file.
+// from the first one that counts, and uses no clock or file.
 type tracer struct {
 	selected selection
 	restored []int // the databases of selected whose keys can return
 	mistake  predicate.EffectFilter
 	source   layout.RestoreSource // Through is 0 unless the mistake is a series of removals
 	table    fateTable
-	inTarget func(keychange.Name) (kv.Entry, bool, error)
+	inTarget func(keychange.Name) (bool, error)
 	// keep saves the value that a key has just before the current record.
 	keep func(keychange.Name, fate) error
 
 	unselected uint64 // deletions of the mistake
-	// outsideFlushes are like [fate.OutsideAt]. Their keys are not known.
+	// outsideFlushes match, but are before the target or in another database, and no run has undone
+	// them. Their keys are not known.
 	outsideFlushes []wal.LSN
 
 	// A flush names no keys, so a fate includes it only when it is read.
-	flushes   [kv.Databases][]removal
+	flushes   [kv.Databases][]change
 	mayBeLate [kv.Databases]bool // a key was written since the last flush
 }
 
@@ -42,69 +43,93 @@ func (t *tracer) add(lsn wal.LSN, changes keychange.Record) error {
 	if changes.Conversion {
 		return nil
 	}
-	hasDeletion := t.source.Undoes(lsn) && !isByNode(changes.Origin) &&
-		slices.ContainsFunc(changes.Keys, t.mistake.MatchesKey)
 	for _, e := range changes.Databases {
 		if err := t.addFlush(lsn, e); err != nil {
 			return err
 		}
 	}
+	other := changes.Origin.Restored
+	isUndone := func(flush wal.LSN) bool {
+		return other.Undoes(flush) || (other.Through == 0 && 0 < other.Target && other.Target < flush)
+	}
+	isMatch := func(k *keychange.Key) bool { return t.changeOf(lsn, k, changes.Origin).matches }
+	isMistake := t.source.Undoes(lsn) && slices.ContainsFunc(changes.Keys, isMatch)
 	for _, k := range changes.Keys {
+		c := t.changeOf(lsn, k, changes.Origin)
+		if isMistake && c.loss&lostValue != 0 { // under whatever name
+			c.loss ^= lostValue | lostInSeries
+		}
 		if !t.selected.has(k.Name) {
-			if !isByNode(changes.Origin) && t.source.Undoes(lsn) && t.mistake.MatchesKey(k) {
+			if c.matches && t.source.Undoes(lsn) {
 				t.unselected++
 			}
 			continue
 		}
-		t.outsideFlushes = slices.DeleteFunc(t.outsideFlushes, func(at wal.LSN) bool { return undoes(changes.Origin, at) })
-		if err := t.addKey(lsn, k, changes.Origin, hasDeletion); err != nil {
+		t.outsideFlushes = slices.DeleteFunc(t.outsideFlushes, isUndone)
+		if err := t.addKey(k, c, other); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// changeOf is the rule for which deletions count. A match always does. So does any other deletion
+// in a database whose keys return, unless it follows a flush, which cannot go on under other names.
+func (t *tracer) changeOf(lsn wal.LSN, k *keychange.Key, origin layout.Origin) change {
+	c := change{lsn: lsn, byNode: origin.Expiry || origin.Eviction || k.Expired}
+	c.matches = !c.byNode && t.mistake.MatchesKey(k)
+	counts := slices.Contains(t.restored, k.Database) && (lsn <= t.source.Through || !t.mistake.NamesFlushes())
+	if c.byNode || k.Loss == 0 || !t.mistake.NamesRemovals() || !(counts || c.matches) {
+		return c
+	}
+	isCut := !k.Deleted && k.Loss&layout.LostValue == 0
+	isInSeries := t.source.Undoes(lsn) && t.mistake.MatchesKey(&keychange.Key{Name: k.Name, Deleted: true})
+	switch {
+	case isInSeries && (!isCut || k.Loss == layout.LostUnknown):
+		c.loss = lostInSeries
+	case isCut:
+		c.loss = lostElements
+	default:
+		c.loss = lostValue
+	}
+	if k.Loss == layout.LostUnknown {
+		c.loss |= mayBeTaken | unnoted
+	} else if k.Loss&layout.LostToClient != 0 {
+		c.loss |= mayBeTaken
+	}
+	return c
+}
+
 func (t *tracer) addFlush(lsn wal.LSN, e layout.Effect) error {
-	r := t.removalAt(lsn, t.mistake.Matches(e))
-	r.flush = true
+	c := change{lsn: lsn, matches: t.mistake.Matches(e)}
+	if c.matches && t.source.Undoes(lsn) {
+		c.loss = lostInSeries
+	} else if c.matches && t.mistake.NamesRemovals() {
+		c.loss = lostValue
+	}
 	for _, db := range t.selected.databases {
 		if e.Op != layout.OpClear || !(keychange.Name{Database: db}).AffectedBy(e) {
 			continue
 		}
 		if t.isOutside(lsn, db) {
-			if r.place != noMatch {
+			if c.loss != 0 {
 				t.outsideFlushes = slices.Compact(append(t.outsideFlushes, lsn))
 			}
 			continue
 		}
-		if r.place == inSeries && t.mayBeLate[db] {
-			err := t.each(db, func(name keychange.Name, f fate) error { return t.remove(name, &f, r) })
+		if c.loss == lostInSeries && t.mayBeLate[db] {
+			err := t.table.eachFate(db, func(name keychange.Name, f fate) error {
+				t.includeFlushes(db, &f)
+				return t.remove(name, &f, c)
+			})
 			if err != nil {
 				return err
 			}
 		}
 		t.mayBeLate[db] = false
-		t.flushes[db] = append(t.flushes[db], r)
+		t.flushes[db] = append(t.flushes[db], c)
 	}
 	return nil
-}
-
-func (t *tracer) removalAt(lsn wal.LSN, matches bool) removal {
-	r := removal{lsn: lsn, matches: matches}
-	if matches && t.source.Undoes(lsn) {
-		r.place = inSeries
-	} else if matches && t.mistake.NamesRemovals() {
-		r.place = afterSeries
-	}
-	return r
-}
-
-func isByNode(o layout.Origin) bool { return o.Expiry || o.Eviction }
-
-// undoes reports whether a record is one of a restore from before the record lsn.
-func undoes(o layout.Origin, lsn wal.LSN) bool {
-	s := o.Restored
-	return s.Undoes(lsn) || (s.Through == 0 && 0 < s.Target && s.Target < lsn)
 }
 
 // isOutside reports whether the run can return nothing that a record removes from a database.
@@ -112,12 +137,11 @@ func (t *tracer) isOutside(lsn wal.LSN, db int) bool {
 	return lsn <= t.source.Target || !slices.Contains(t.restored, db)
 }
 
-// addKey takes the change of a key. hasDeletion is set if its record is a deletion of the series.
-func (t *tracer) addKey(lsn wal.LSN, k *keychange.Key, origin layout.Origin, hasDeletion bool) error {
+// addKey takes the change of a key. other is set if the record is that of a run.
+func (t *tracer) addKey(k *keychange.Key, c change, other layout.RestoreSource) error {
 	// The expiry of fields is no write that a restore could lose, because their TTLs are part of
 	// the value that returns.
-	byNode := isByNode(origin)
-	if byNode && !k.Deleted {
+	if c.byNode && !k.Deleted {
 		return nil
 	}
 	stored, err := t.table.fateOf(k.Name)
@@ -125,97 +149,68 @@ func (t *tracer) addKey(lsn wal.LSN, k *keychange.Key, origin layout.Origin, has
 		return err
 	}
 	f := stored
-	// Another run has undone that match, so the key must not be reported as lost by it.
-	if undoes(origin, f.OutsideAt) {
-		f.OutsideAt = 0
-	}
-	// In the log, an expiry or eviction looks like a DEL, but it is never part of the mistake.
-	matches := !byNode && t.mistake.MatchesKey(k)
-	if t.isOutside(lsn, k.Database) {
-		// The record changes no value that returns. A matching removal is only noted, so that the
-		// run does not report the mistake as undone.
-		if matches && t.mistake.NamesRemovals() {
-			f.removeOutside(lsn)
-		}
-		return t.updateFate(k.Name, stored, f)
-	}
-	// This comes first, because a flush may have removed the key since its last record.
-	if err := t.begin(lsn, k, &f); err != nil {
+	if t.isOutside(c.lsn, k.Database) {
+		f.regain(other)
+		f.lose(c)
+	} else if err := t.addInside(k, c, other, &f); err != nil {
 		return err
 	}
-	if !k.Deleted {
-		t.write(k, &f, origin, hasDeletion)
-		return t.updateFate(k.Name, stored, f)
+	if !k.Deleted && !f.isRemoved() {
+		f.Type = k.Entry.Type
 	}
-	r := t.removalAt(lsn, matches)
-	r.byNode = byNode
-	if err := t.remove(k.Name, &f, r); err != nil {
-		return err
+	if !k.Deleted && f.LostAt == 0 && t.mistake.NamesRemovals() {
+		f.WrittenAt = c.lsn
 	}
-	return t.updateFate(k.Name, stored, f)
-}
-
-// updateFate stores f only if it has changed. The table is on disk, and further writes to a key
-// often leave its fate as it is.
-func (t *tracer) updateFate(name keychange.Name, stored, f fate) error {
-	if f == stored {
+	if f == stored { // the table is on disk
 		return nil
 	}
-	return t.table.setFate(name, f)
+	return t.table.setFate(k.Name, f)
 }
 
-// begin brings a fate up to just before the record lsn.
-func (t *tracer) begin(lsn wal.LSN, k *keychange.Key, f *fate) error {
+func (t *tracer) addInside(k *keychange.Key, c change, other layout.RestoreSource, f *fate) error {
 	flushes := t.flushes[k.Database]
 	// Otherwise it makes no difference whether the target has the key.
-	if !f.Known && !k.Deleted && (t.source.Undoes(lsn) || (flushes != nil && flushes[0].place != inSeries)) {
-		e, exists, err := t.inTarget(k.Name)
+	if !f.Known && !k.Deleted && (t.source.Undoes(c.lsn) || (flushes != nil && flushes[0].loss != lostInSeries)) {
+		exists, err := t.inTarget(k.Name)
 		if err != nil {
 			return err
 		}
 		f.Absent = !exists
-		f.measure(e)
 	}
 	f.Known = true
-	t.includeFlushes(k.Database, f)
+	t.includeFlushes(k.Database, f) // one may have removed the key since its last record
+	if k.Deleted {
+		return t.remove(k.Name, f, c)
+	}
+	t.mayBeLate[k.Database] = true
+	f.regain(other)
+	// With an earlier target, the other run may have taken the key from before an earlier match.
+	if other.Undoes(f.RemovedAt) && other.Target >= t.source.Target {
+		f.Absent, f.Unsaved, f.Returned = false, noWrites, true
+	} else {
+		f.write(c)
+	}
 	return nil
 }
 
-func (t *tracer) write(k *keychange.Key, f *fate, origin layout.Origin, hasDeletion bool) {
-	if t.undoesSameRemoval(origin.Restored, *f) {
-		f.restore(k.Entry)
-		return
-	}
-	// The log has only a write for a key that RENAME overwrites, or that one record deletes and
-	// creates.
-	isOverwritten := hasDeletion && !f.Absent && (k.Assigned || k.HasFullValue())
-	if isOverwritten && (origin.Sources != nil || t.mistake.MatchesKey(&keychange.Key{Name: k.Name, Deleted: true})) {
-		f.Losses |= lostInSeries
-	}
-	f.write(k.Entry, t.mistake.MatchesKey(k))
-	t.mayBeLate[k.Database] = true
-}
-
-// undoesSameRemoval reports whether another run gives a key the value that this one would. With an
-// earlier target, it may have taken the key from before an earlier match.
-func (t *tracer) undoesSameRemoval(other layout.RestoreSource, f fate) bool {
-	if t.source.Through == 0 || other.Through == 0 || other.Target < t.source.Target {
-		return false
-	}
-	return other.Undoes(f.RemovedAt) || (other.Target == t.source.Target && !f.Late)
-}
-
-func (t *tracer) remove(name keychange.Name, f *fate, r removal) error {
-	wasLate := f.Late
-	if f.remove(r); f.Late && !wasLate && !f.mayBeDrained() {
+func (t *tracer) remove(name keychange.Name, f *fate, c change) error {
+	if t.applyRemoval(f, c); f.Late && f.RemovedAt == c.lsn {
 		return t.keep(name, *f)
 	}
 	return nil
 }
 
+func (t *tracer) applyRemoval(f *fate, c change) {
+	if t.mistake.NamesRemovals() {
+		f.remove(c)
+	} else {
+		f.removeWrites(c)
+	}
+}
+
 func (t *tracer) includeFlushes(db int, f *fate) {
 	if missed := t.flushes[db][f.Flushes:]; len(missed) > 0 {
-		f.remove(missed[0]) // the others find the key absent
+		t.applyRemoval(f, missed[0]) // the others find the key absent
 		f.Flushes += uint32(len(missed))
 	}
 }
@@ -225,12 +220,4 @@ func (t *tracer) fateOf(name keychange.Name) (fate, error) {
 	f, err := t.table.fateOf(name)
 	t.includeFlushes(name.Database, &f)
 	return f, err
-}
-
-// each calls fn for the keys of a database that records have named.
-func (t *tracer) each(db int, fn func(keychange.Name, fate) error) error {
-	return t.table.eachFate(db, func(name keychange.Name, f fate) error {
-		t.includeFlushes(db, &f)
-		return fn(name, f)
-	})
 }

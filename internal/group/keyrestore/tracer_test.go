@@ -58,12 +58,10 @@ func newTracedLog(t *testing.T, before string, through wal.LSN, target versions)
 		selected: newSelection([]string{"*"}, nil, nil), mistake: mistake, table: fateMap{},
 		source:   layout.RestoreSource{Target: 1, Through: through},
 		restored: []int{0, 1},
-		inTarget: func(name keychange.Name) (kv.Entry, bool, error) {
-			return kv.Entry{}, l.states[l.source.Target][name] != 0, nil
-		},
+		inTarget: func(name keychange.Name) (bool, error) { return l.states[l.source.Target][name] != 0, nil },
 		keep: func(name keychange.Name, _ fate) error {
-			if l.kept[name] != 0 || l.present()[name] == 0 {
-				t.Errorf("%v is kept twice, or does not exist", name)
+			if l.present()[name] == 0 {
+				t.Errorf("%v is kept, but does not exist", name)
 			}
 			l.kept[name] = l.present()[name]
 			return nil
@@ -74,18 +72,10 @@ func newTracedLog(t *testing.T, before string, through wal.LSN, target versions)
 
 func (l *tracedLog) present() versions { return l.states[len(l.states)-1] }
 
-// typeOfKey makes lists of the keys that end with q.
-func typeOfKey(name keychange.Name) kv.Type {
-	if name.Key[len(name.Key)-1] == 'q' {
-		return kv.TypeList
-	}
-	return kv.TypeString
-}
-
-// do appends a write, deletion, expiry, flush, conversion or restore, by its first letter.
+// do appends a write, deletion, take, expiry, flush, conversion or restore, by its first letter.
 func (l *tracedLog) do(t *testing.T, kind rune, name keychange.Name) {
 	lsn, next := wal.LSN(len(l.states)), maps.Clone(l.present())
-	change := &keychange.Key{Name: name, Entry: kv.Entry{Type: typeOfKey(name)}}
+	change := &keychange.Key{Name: name, Entry: kv.Entry{Type: kv.TypeString}}
 	record := keychange.Record{Keys: []*keychange.Key{change}}
 	switch kind {
 	case 'w':
@@ -100,6 +90,9 @@ func (l *tracedLog) do(t *testing.T, kind rune, name keychange.Name) {
 		record = keychange.Record{Databases: []layout.Effect{keychange.FlushOf(name.Database)}}
 	default:
 		change.Deleted = true
+		if change.Taken = kind == 't'; !change.Taken {
+			change.Loss = layout.LostValue
+		}
 		record.Origin.Expiry = kind == 'e'
 		if next[name] == 0 {
 			record.Keys = nil
@@ -115,9 +108,9 @@ func (l *tracedLog) do(t *testing.T, kind rune, name keychange.Name) {
 
 // outcome is what a run without concurrent writes does with a key.
 type outcome struct {
-	verdict  admin.KeyVerdict // "" if it ignores the key
-	value    wal.LSN          // that would return
-	outdated bool
+	verdict admin.KeyVerdict // "" if it ignores the key
+	value   wal.LSN          // that would return
+	isNamed bool
 }
 
 func (l *tracedLog) outcomeOf(name keychange.Name) (o outcome) {
@@ -126,15 +119,11 @@ func (l *tracedLog) outcomeOf(name keychange.Name) (o outcome) {
 	if f.Late {
 		o.value = l.kept[name]
 	}
-	switch now := l.present()[name]; {
-	case f.mayBeDrained():
-		o.verdict = admin.KeyEmptied
-	case o.value != 0:
-		facts := keyFacts{exists: now != 0, same: now == o.value}
-		facts.addLog(account{fate: f, hasSeries: true})
+	if now := l.present()[name]; o.value != 0 {
+		facts := keyFacts{exists: now != 0, same: now == o.value, returned: f.Returned, unrelated: !f.isRemoved()}
 		o.verdict = decide(facts, true)
-		o.outdated = account{fate: f, verdict: o.verdict}.problem() == admin.KeyOutdated
 	}
+	o.isNamed = account{fate: f, verdict: o.verdict, routine: true}.problem() != ""
 	return o
 }
 
@@ -153,25 +142,17 @@ func (l *tracedLog) removalOf(name keychange.Name) wal.LSN {
 // check compares the outcome of a key with its history.
 func (l *tracedLog) check(name keychange.Name) error {
 	got, at := l.outcomeOf(name), l.removalOf(name)
-	isAbsent := func(state versions) bool { return state[name] == 0 }
 	writtenAfter := func(lsn wal.LSN) bool {
 		return slices.ContainsFunc(l.states, func(state versions) bool { return state[name] > lsn })
 	}
 	var ok bool
-	switch exists := !isAbsent(l.present()); {
-	case at == 0 && isAbsent(l.states[1]):
-		ok = got == outcome{}
-	case at == 0 && exists:
-		ok = (got.verdict == admin.KeySame || got.verdict == admin.KeyUnrelated) && !got.outdated
+	switch exists := l.present()[name] != 0; {
 	case at == 0:
-		ok = got == outcome{admin.KeyRestored, 1, writtenAfter(1)}
-	case typeOfKey(name) == kv.TypeList && l.records[at].Databases == nil && slices.ContainsFunc(l.states[1:at], isAbsent):
-		ok = got.verdict == admin.KeyEmptied
+		ok = got.verdict != admin.KeyRestored && got.verdict != admin.KeyReplaced
 	case !writtenAfter(at):
 		ok = got == outcome{admin.KeyRestored, l.states[at-1][name], false}
 	default:
-		ok = got.value == l.states[at-1][name] && (got.verdict == admin.KeyReplaced) == exists &&
-			(got.outdated || !l.isMatchedAgain(name, at))
+		ok = got.value == l.states[at-1][name] && (got.verdict == admin.KeyReplaced) == exists && (got.isNamed || exists)
 	}
 	if !ok {
 		return fmt.Errorf("%v was removed at %d, and gets %+v after %v", name, at, got, l.states)
@@ -179,18 +160,8 @@ func (l *tracedLog) check(name keychange.Name) error {
 	return nil
 }
 
-func (l *tracedLog) isMatchedAgain(name keychange.Name, after wal.LSN) bool {
-	for lsn := int(after) + 1; lsn < len(l.states); lsn++ {
-		isRemoved := l.states[lsn-1][name] != 0 && l.states[lsn][name] == 0 && !l.records[lsn].Origin.Expiry
-		if isRemoved && l.mistake.MatchesKey(&keychange.Key{Name: name, Deleted: true}) {
-			return true
-		}
-	}
-	return false
-}
-
-// R37: each key that the mistake has removed returns with its last value, or is named. No other key
-// is overwritten, and none returns that neither the target nor the mistake has seen.
+// R37: each key that the mistake has removed returns with its last value, and is named if clients
+// have used it since. No other key is written.
 func TestTracerModel(t *testing.T) {
 	var names []keychange.Name
 	for _, key := range []string{"k1", "k2", "kq", "other", "otherq"} {
@@ -205,7 +176,7 @@ func TestTracerModel(t *testing.T) {
 		}
 		l := newTracedLog(t, []string{"DEL k*", "DEL kq", "CLEAR"}[run%3], wal.LSN(2+r.IntN(30)), target)
 		for range r.IntN(50) {
-			const kinds = "wwwwwwwwwdddddeecf"
+			const kinds = "wwwwwwwwwdddddtteecf"
 			l.do(t, rune(kinds[r.IntN(len(kinds))]), names[r.IntN(len(names))])
 		}
 		for _, name := range names {
@@ -213,12 +184,12 @@ func TestTracerModel(t *testing.T) {
 				t.Fatalf("run %d: %v", run, err)
 			}
 			o := l.outcomeOf(name)
-			seen[fmt.Sprint(o.verdict, " ", o.value > 1, o.outdated)]++
+			seen[fmt.Sprint(o.verdict, " ", o.value > 1, o.isNamed)]++
 		}
 	}
 	for _, want := range []string{
 		"restored true false", "restored true true", "restored false true", "replaced true false",
-		"unrelated false false", "emptied false false",
+		"unrelated false false",
 	} {
 		if seen[want] == 0 {
 			t.Errorf("no key was %s: %v", want, seen)
@@ -226,13 +197,13 @@ func TestTracerModel(t *testing.T) {
 	}
 }
 
-func TestOutdatedKeys(t *testing.T) {
+func TestRecordOfLoss(t *testing.T) {
 	name := keychange.Name{Key: "k"}
 	for _, c := range []struct {
 		mistake, records string
 		through, lostAt  wal.LSN
 	}{
-		{"DEL k", "dwdwdf", 2, 6}, {"DEL k", "dwe", 2, 0}, {"DEL k", "drd", 2, 0}, {"DEL k", "wewd", 5, 0},
+		{"DEL k", "dwdwdf", 2, 4}, {"DEL k", "dwe", 2, 0}, {"DEL k", "drt", 2, 0}, {"DEL k", "wewd", 5, 0},
 		{"SET k", "www", 0, 0}, {"SET k", "wwd", 0, 4}, {"SET k", "we", 0, 0}, {"SET k", "wwe", 0, 4},
 		{"CLEAR", "fwd", 2, 0}, {"CLEAR", "fwdf", 2, 0}, {"CLEAR", "fwff", 2, 4},
 	} {
@@ -246,22 +217,22 @@ func TestOutdatedKeys(t *testing.T) {
 	}
 }
 
-// R37: what another run has brought back does not return again, unless it is flushed unused.
+// R37: what another run has brought back does not return again, unless the range deletes it again.
 func TestKeyReturnsOnce(t *testing.T) {
 	for _, c := range []struct {
-		mistake, key, records string
-		want                  admin.KeyVerdict
+		records string
+		through wal.LSN
+		want    admin.KeyVerdict
 	}{
-		{"DEL *", "q", "drwd", admin.KeyReturned}, {"CLEAR", "k", "frwd", admin.KeyReturned},
-		{"DEL *", "k", "drw", admin.KeyReturned}, {"DEL *", "k", "drd", admin.KeyReturned},
-		{"CLEAR", "q", "frf", admin.KeyRestored}, {"CLEAR", "q", "frwf", admin.KeyReturned},
+		{"drt", 2, admin.KeyReturned}, {"drt", 4, admin.KeyReturned}, {"frwd", 2, admin.KeyReturned},
+		{"drd", 2, admin.KeyReturned}, {"drd", 4, admin.KeyRestored}, {"frwf", 5, admin.KeyRestored},
 	} {
-		name := keychange.Name{Key: c.key}
-		l := newTracedLog(t, c.mistake, 2, versions{name: 1})
+		name := keychange.Name{Key: "k"}
+		l := newTracedLog(t, "DEL *", c.through, versions{name: 1})
 		for _, kind := range c.records {
 			l.do(t, kind, name)
 		}
-		if got := l.outcomeOf(name); got.verdict != c.want || got.outdated {
+		if got := l.outcomeOf(name); got.verdict != c.want || got.isNamed {
 			t.Errorf("%+v: got %+v", c, got)
 		}
 	}

@@ -41,6 +41,7 @@ func (s *job) splitBatch(ctx context.Context, seen *conflictScanner, batch []lin
 		for _, k := range batch[0] {
 			k.verdict, k.reason = admin.SalvageConflict, reasonTooLarge
 		}
+		s.noteObstacles(batch[0])
 		return nil
 	}
 	for single := range slices.Chunk(batch, 1) {
@@ -55,11 +56,19 @@ func (s *job) splitBatch(ctx context.Context, seen *conflictScanner, batch []lin
 // the same, because nothing else shows whether it fits.
 var errOnlyDecided = errors.New("the record is not to be written")
 
+// errNewObstacle discards a record that may have a part of a component, because a client has just
+// changed one of its keys.
+var errNewObstacle = errors.New("the batch must be decided again")
+
 func (s *job) decideBatch(t *kv.Txn, batch []linkedKeys) error {
+	t.MarkSalvage()
 	for _, u := range batch {
 		if err := s.decideAndWrite(t, u); err != nil {
 			return fmt.Errorf("key %.200q of database %d: %w", u[0].Key, u[0].Database, err)
 		}
+	}
+	if s.noteObstacles(slices.Concat(batch...)) && s.phase != phaseTargets {
+		return errNewObstacle
 	}
 	if !s.writes() {
 		return errOnlyDecided
@@ -88,7 +97,10 @@ func (s *job) tryWriteBatch(ctx context.Context, seen *conflictScanner, batch []
 		if stale = w.Dirty(); stale {
 			return nil
 		}
-		err := seq.Record(s.now, func(t *kv.Txn) error { return s.decideBatch(t, batch) })
+		err := errNewObstacle
+		for errors.Is(err, errNewObstacle) {
+			err = seq.Record(s.now, func(t *kv.Txn) error { return s.decideBatch(t, batch) })
+		}
 		if errors.Is(err, errOnlyDecided) {
 			return nil
 		}

@@ -58,6 +58,7 @@ func (s *job) salvageLibrary(ctx context.Context, seen *conflictScanner, l *libr
 		if err != nil || item.Verdict != admin.SalvageApply || !s.req.Apply {
 			return err
 		}
+		t.MarkSalvage()
 		return t.SetLibrary(l.Name, l.Source, l.Functions)
 	}); err != nil {
 		return err

@@ -34,6 +34,7 @@ func (u linkedKeys) bytes() (n int) {
 func (s *job) prescanSuffix(ctx context.Context) (size int64, err error) {
 	s.libraries = map[string]*libraryChange{}
 	s.sources, s.targets = nameSet{}, nameSet{}
+	s.connections = newConnections()
 	targets := map[keychange.Name]kv.ID{}
 	settle := func(match func(keychange.Name) bool) {
 		for name, id := range targets {
@@ -54,6 +55,7 @@ func (s *job) prescanSuffix(ctx context.Context) (size int64, err error) {
 			settle(func(name keychange.Name) bool { return name.AffectedBy(e) })
 		}
 		s.noteSourcesAndTargets(changes.Keys)
+		s.connect(r.LSN, changes)
 		halfExcepted := s.indirectExclusionFilter(changes.Keys)
 		for _, k := range changes.Keys {
 			// Without the mistake the key might still hold these rows, whatever follows.

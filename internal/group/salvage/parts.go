@@ -64,10 +64,14 @@ func (f *nameFilter) mayHave(n keychange.Name) bool {
 	return *b&mask != 0
 }
 
-// partOf returns the part of a key. The keys that moves connect are all in part 0.
+// partOf returns the part of a key. The keys that moves connect are all in part 0, and a small
+// component is in one part.
 func (s *job) partOf(name keychange.Name) uint64 {
 	if s.moved[name] {
 		return 0
+	}
+	if c := s.connections.of(name); c.isSmall() {
+		return c.root % s.parts
 	}
 	return xxhash.Sum64String(name.Key) % s.parts
 }
@@ -104,7 +108,7 @@ func (s *job) createPartFile(ctx context.Context) error {
 	// Rows can be written before their key has them, so this needs a pass of its own.
 	err = s.eachRecord(ctx, func(_ wal.Record, changes keychange.Record) {
 		for _, k := range changes.Keys {
-			if s.selectsKey(k.Name) || s.moved[k.Name] || s.targets.has(k.Name) {
+			if s.selectsKey(k.Name) || s.moved[k.Name] || s.targets.has(k.Name) || s.connections.of(k.Name) != nil {
 				f.include(k)
 			}
 		}

@@ -82,17 +82,18 @@ func (s *job) compareHistory(ctx context.Context) error {
 				stop()
 			}
 			origin, err := layout.ReadOrigin(r)
-			s.unmarked = s.unmarked || mayLackNotes(first, origin.Version)
+			s.unmarked = s.unmarked || mayLackNotes(first, origin)
 			return cmp.Or(err, suffixErr)
 		})
 	})
 }
 
 // mayLackNotes reports whether a suffix may begin below state version 4, given its first write and
-// a version to which the history was raised after the fork, or 0. A raise does not say from which
-// version, so each one counts that can start below 4, unless the suffix begins with its own.
-func mayLackNotes(first wal.Record, raisedTo int) bool {
-	if raisedTo == 0 || raisedTo > layout.PositionVersion6 {
+// the origin of a record of the history after the fork. A raise that does not say from which
+// version counts if it can start below 4, unless the suffix begins with its own.
+func mayLackNotes(first wal.Record, later layout.Origin) bool {
+	raises := later.Version != 0 && later.Version <= layout.PositionVersion6
+	if !raises || later.FormerVersion >= layout.PositionVersion4 {
 		return false
 	}
 	origin, err := layout.ReadOrigin(first)

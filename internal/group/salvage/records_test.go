@@ -12,24 +12,27 @@ import (
 	"repld/wal"
 )
 
-// Every raise after the fork may be from below version 4, unless the suffix begins with its own.
+// A raise after the fork may be from below version 4, unless it says otherwise, or the suffix
+// begins with its own.
 func TestMayLackNotes(t *testing.T) {
 	for _, c := range []struct {
 		suffix   string
-		raisedTo int
+		from, to int
 		want     bool
 	}{
-		{"zset", 0, false},
-		{"zset", layout.PositionVersion4, true},
-		{"zset", layout.PositionVersion6, true},
-		{"replies", layout.PositionVersion6, false},
+		{"zset", 0, 0, false},
+		{"zset", 0, layout.PositionVersion4, true},
+		{"zset", 0, layout.PositionVersion6, true},
+		{"zset", layout.PositionVersion4, layout.PositionVersion6, false},
+		{"replies", 0, layout.PositionVersion6, false},
 	} {
 		var records []wal.Record
 		err := oldrows.Frame(t, c.suffix).Each(func(r wal.Record) error {
 			records = append(records, wal.Record{Kind: r.Kind, Payload: bytes.Clone(r.Payload)})
 			return nil
 		})
-		if err != nil || mayLackNotes(records[0], c.raisedTo) != c.want {
+		raise := layout.Origin{FormerVersion: c.from, Version: c.to}
+		if err != nil || mayLackNotes(records[0], raise) != c.want {
 			t.Errorf("%+v: got the opposite, or %v", c, err)
 		}
 	}

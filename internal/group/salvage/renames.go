@@ -49,7 +49,8 @@ func (s *job) noteSourcesAndTargets(keys []*keychange.Key) {
 // noteUnwrittenTargets adds the targets that are in conflict to s.unwritten.
 func (s *job) noteUnwrittenTargets(keys netEffects) {
 	for _, k := range keys {
-		if h := hashName(k.Name); k.verdict == admin.SalvageConflict && s.targets.has(k.Name) && s.unwritten[h] < k.lsn {
+		isConflict := k.verdict == admin.SalvageConflict && !k.heldBack // with its sources
+		if h := hashName(k.Name); isConflict && s.targets.has(k.Name) && s.unwritten[h] < k.lsn {
 			s.unwritten[h], s.newlyUnwritten = k.lsn, true
 		}
 	}

@@ -51,6 +51,7 @@ type netEffect struct {
 
 	current         kv.Entry // what the key holds now
 	verdict, reason string
+	heldBack        bool // it is a conflict only because of its [component]
 }
 
 type netEffects map[keychange.Name]*netEffect
@@ -168,11 +169,12 @@ func (c *effectCollector) includesKey(name keychange.Name) bool {
 	if c.partOf(name) != c.part {
 		return false
 	}
-	if c.moved[name] { // selected or not
+	connected := c.connections.of(name)
+	if c.moved[name] || connected.isSmall() { // selected or not
 		return c.phase != phaseOthers
 	}
 	if c.phase == phaseTargets {
-		return c.targets.has(name)
+		return c.targets.has(name) || connected != nil
 	}
 	return c.selectsKey(name) && c.sources.has(name) == (c.phase == phaseSources)
 }
@@ -203,7 +205,7 @@ func (c *effectCollector) addRecord(lsn wal.LSN, changes keychange.Record) {
 			k.inOtherRange = k.inOtherRange || c.inOtherRange
 			continue
 		}
-		if c.phase != phaseTargets {
+		if c.phase != phaseTargets && c.selectsKey(k.Name) {
 			c.result.Effects++
 		}
 		if changes.Origin.Computed || c.unmarked {

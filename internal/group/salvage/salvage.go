@@ -27,8 +27,9 @@ const (
 // Effects are absolute, so only the last effect on a key matters: its net effect. It is reapplied
 // as an ordinary write if the new history has not modified the key since the histories diverged.
 // Otherwise it is listed as a conflict and skipped. So is a key that builds on a skipped change: a
-// flush, or a change that --except excludes. Keys are processed in hash partitions (parts), so that
-// the memory for values is bounded for a suffix of any size.
+// flush, or a change that --except excludes. A skipped key holds back its [connections]. Keys are
+// processed in hash partitions (parts), so that the memory for values is bounded for a suffix of
+// any size.
 type job struct {
 	*Service
 	req    admin.SalvageRequest
@@ -59,6 +60,7 @@ type job struct {
 	// selectedBytes is the size of the records with a key that --keys selects.
 	selectedBytes int64
 
+	connections      connections
 	sources, targets nameSet // of the records that may move a value or an element
 
 	conflicts  nameSet // reported as such, and not written by an earlier run
@@ -84,6 +86,10 @@ func (sv *Service) Salvage(ctx context.Context, req admin.SalvageRequest, emit f
 	s := &job{Service: sv, req: req, emit: emit, now: sv.o.Now()}
 	s.conflicts, s.outlived, s.streams = nameSet{}, nameSet{}, nameSet{}
 	s.result = admin.SalvageResult{Name: req.Name, Applied: req.Apply}
+	if req.GiveUp {
+		err := s.giveUp(ctx)
+		return s.result, err
+	}
 	var err error
 	if s.except, err = predicate.ParseList(req.Exceptions()); err != nil {
 		return s.result, err
@@ -131,8 +137,9 @@ func (s *job) run(ctx context.Context) error {
 		}
 	}
 	// A source may hold the only copy of a value until its target is written. So the targets are
-	// decided before anything is written, and the sources are written last.
-	for again := len(s.targets) > 0; again; {
+	// decided before anything is written, as are all connected keys, and the sources are written
+	// last.
+	for again := len(s.targets)+len(s.connections.components) > 0; again; {
 		if again, err = s.runPhase(ctx, phaseTargets); err != nil {
 			return err
 		}
@@ -148,20 +155,23 @@ func (s *job) run(ctx context.Context) error {
 	if err := s.salvageLibraries(ctx); err != nil {
 		return err
 	}
-	return s.reportPartialTransactions(ctx)
+	if err := s.reportPartialTransactions(ctx); err != nil {
+		return err
+	}
+	return s.endWait(ctx)
 }
 
 // phase selects the keys of one pass over all parts.
 type phase string
 
 const (
-	phaseTargets phase = "checking renamed keys" // only decides, also on keys that are not selected
+	phaseTargets phase = "checking connected keys" // only decides, also on unselected keys
 	phaseOthers  phase = "keys"
-	phaseSources phase = "renamed keys"
+	phaseSources phase = "connected keys"
 )
 
 func (s *job) lastPhase() phase {
-	if len(s.sources)+len(s.moves) > 0 {
+	if len(s.sources)+len(s.moves)+len(s.connections.components) > 0 {
 		return phaseSources
 	}
 	return phaseOthers
@@ -198,9 +208,13 @@ func (s *job) processPartition(ctx context.Context, part uint64) error {
 	}
 	var batch []linkedKeys
 	size := 0
-	for _, u := range s.groupLinkedKeys(keys) {
+	units := s.groupLinkedKeys(keys)
+	s.orderByComponent(units)
+	for i, u := range units {
 		batch = append(batch, u)
-		if size += u.bytes(); len(batch) >= salvageKeys || size >= salvageBytes {
+		size += u.bytes()
+		continues := i+1 < len(units) && s.shareRecord(u, units[i+1])
+		if (len(batch) >= salvageKeys || size >= salvageBytes) && !continues {
 			if err := s.writeBatch(ctx, seen, batch); err != nil {
 				return err
 			}
@@ -226,6 +240,9 @@ func (s *job) reportKeys(keys netEffects) {
 			Bytes: k.bytes(), LSN: k.lsn, Verdict: k.verdict, Reason: k.reason}
 		if k.deleted() {
 			item.Op = "del"
+		}
+		if k.heldBack {
+			s.result.HeldBack++
 		}
 		s.noteUnapplied(k)
 		s.addResultItem(item)

@@ -29,6 +29,7 @@ type Options struct {
 	Now         func() time.Time // the agreed time
 	Peers       *peers.Client
 	Group       Group
+	Block       *WriteBlock
 	Slots       *slots.Set // nil if cluster mode is off
 	Logger      *slog.Logger
 

@@ -33,7 +33,8 @@ func (s *job) noteUnapplied(k *netEffect) {
 }
 
 // reportPartialTransactions adds the records to the result of which the salvage applies some
-// changes and skips others. It decides on each key alone, so it can write half of a transfer.
+// changes and skips others. That takes --resolve, a client's write during the salvage of a large
+// [component], or a change that needs no write.
 func (s *job) reportPartialTransactions(ctx context.Context) error {
 	skipsKeys := len(s.conflicts)+len(s.outlived)+len(s.streams) > 0 || s.except != nil || s.req.Keys != "*"
 	if !skipsKeys && len(s.libraries) == 0 && !s.flushes && !slices.Contains(s.swapped[:], true) {

@@ -33,6 +33,9 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 	}
 	t := b.s.mu.overlay.Begin(now)
 	err := evaluate(t, fn)
+	if err == nil && (b.client || b.serving) && b.s.CheckClientRecord != nil {
+		err = b.s.CheckClientRecord(t)
+	}
 	if err == nil {
 		err = b.checkSizeLimit(t)
 	}

@@ -47,6 +47,11 @@ func (n Name) AffectedBy(e layout.Effect) bool {
 type Key struct {
 	Name
 	Deleted bool
+	// Taken is true if the key is Deleted, but the record says that no deletion has removed its
+	// data: a client has taken the last of it, or it has existed only within the record.
+	Taken bool
+	// Loss is what the key has lost by deletion.
+	Loss layout.Loss
 	// Entry is what the key holds after the record. Without Meta only Type and Rows are known.
 	Entry layout.Entry
 	// Meta is true if the record writes or deletes the key's meta row.
@@ -94,6 +99,16 @@ func (k *Key) HasFullValue() bool {
 	return n == 0
 }
 
+// mayHideLoss reports whether the rows of a change leave open that it has deleted something.
+func (k *Key) mayHideLoss() bool {
+	if k.Deleted || k.Entry.Type.IsString() {
+		return k.Deleted
+	}
+	isDeleted := func(e layout.Effect) bool { return e.Op == layout.OpDelete }
+	isRewritten := k.Entry.Rows == 0 || k.Assigned || k.Entry.Type == layout.TypeModule
+	return isRewritten || k.RangeRemoved || k.Groups || slices.ContainsFunc(k.Elements, isDeleted)
+}
+
 // Decode translates a record into key changes. The result is empty for a record without effects.
 func Decode(r wal.Record) (Record, error) {
 	var d decoder
@@ -110,6 +125,9 @@ func Decode(r wal.Record) (Record, error) {
 	for _, k := range d.Keys {
 		k.Assigned = k.Assigned || d.mayHaveMoved(k)
 		k.RangeRemoved = slices.Contains(d.Shortened, k.Entry.Rows)
+		if k.Loss == layout.LostUnknown && !k.mayHideLoss() {
+			k.Loss = 0
+		}
 	}
 	return d.Record, nil
 }
@@ -141,6 +159,7 @@ func (d *decoder) add(e layout.Effect) {
 	case e.Row == layout.RowKey:
 		k := d.key(e)
 		k.Meta, k.Deleted = true, e.Op == layout.OpDelete
+		k.Taken, k.Loss = e.IsTake(), e.Loss
 		k.Entry = layout.Entry{Type: e.Type, Value: e.Value, ExpireAt: e.ExpireAt, Rows: e.ID}
 	case e.Row == layout.RowExpiry && e.Op == layout.OpDelete:
 		d.key(e).OldExpireAt = e.ExpireAt

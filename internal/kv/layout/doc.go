@@ -108,5 +108,5 @@
 //
 // The active writes the first such record only after every data node has used a protocol version
 // that supports them. Until then, a downgrade by one release is possible. From then on, a record
-// with a note for [ReadOrigin] or [ReadChannels] is KindEffects2 too.
+// with a note for [ReadOrigin] or [ReadChannels], or with a [NoteLoss], is KindEffects2 too.
 package layout

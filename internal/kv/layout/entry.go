@@ -50,6 +50,9 @@ const (
 	MaxType = TypeModule
 )
 
+// IsString reports whether clients see the type as a string.
+func (t Type) IsString() bool { return t == TypeString || t == TypeLargeString }
+
 // Name returns the name that the Redis command TYPE uses. module matters only for TypeModule.
 func (t Type) Name(module ModuleID) string {
 	if t == TypeModule {

@@ -29,6 +29,9 @@ const (
 	// NoteRestored marks a record of restore --keys, from release 0.9.0 on: [RestoreSource], as two
 	// numbers of 8 bytes.
 	NoteRestored = 'R'
+	// NoteRaised has the state version that the record raises, if that is 4 or more: one byte.
+	// Releases up to 0.9.0 do not write it.
+	NoteRaised = 'V'
 )
 
 // FlagValue is the number that applications also write as a constant. An increment that results in
@@ -45,8 +48,9 @@ type Origin struct {
 	Restored RestoreSource
 	// Emptied are the databases whose key count the record sets to 0.
 	Emptied []int
-	// Version is the state version that the record raises the state to, or 0.
-	Version int
+	// Version is the state version that the record raises the state to, or 0. FormerVersion is 0
+	// unless it also has a NoteRaised.
+	Version, FormerVersion int
 }
 
 // CauseOf returns "expiry", "eviction" or "flush" for a deletion of the record that no client has
@@ -109,6 +113,10 @@ func ReadOrigin(r wal.Record) (o Origin, err error) {
 			o.Flushed = append(o.Flushed, int(note[1]))
 		case NoteSource:
 			o.Sources = append(o.Sources, SourceKey{int(note[1]), note[2:]})
+		case NoteRaised:
+			if len(note) > 1 {
+				o.FormerVersion = int(note[1])
+			}
 		case NoteRestored:
 			if len(note) < restoredNoteBytes {
 				return Origin{}, badEffects("note of a restore is truncated")

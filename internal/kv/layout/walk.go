@@ -64,9 +64,14 @@ type Effect struct {
 	ID       ID     // collection ID (RowCollection, RowGarbage, RowKey with rows)
 	Name     []byte // row name (RowCollection)
 	Section  byte   // for a RowScript
+	Loss     Loss   // for a RowKey
 	// Conversion is true in a record that changes nothing that clients can see.
 	Conversion bool
 }
+
+// IsTake reports whether the effect removes a key whose last data a client has taken, or one that
+// has existed only within the record.
+func (e Effect) IsTake() bool { return e.Op == OpDelete && e.Row == RowKey && e.Loss == 0 }
 
 // WalkEffects calls fn for each operation of r, in order, until fn returns an error. For a
 // malformed payload it returns ErrBadEffects without calling fn. It skips record kinds without
@@ -86,7 +91,7 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 		}
 	}
 	rest, conversion := p.Ops, p.isConversion()
-	members := p.deletedMembers()
+	members, losses := p.deletedMembers(), p.losses()
 	for range p.N {
 		var op Operation
 		if op, rest, err = NextOperation(rest); err != nil {
@@ -99,6 +104,9 @@ func WalkEffects(r wal.Record, fn func(Effect) error) error {
 		e.Conversion = conversion
 		if s, ok := op.Keyspace(); ok {
 			e.Database = databases[s]
+		}
+		if e.Row == RowKey && e.Op != OpClear {
+			e.Loss = losses.of(e.Database, e.Key)
 		}
 		if e.Row == RowCollection {
 			e.Key, e.Database = names[e.ID].key, names[e.ID].db

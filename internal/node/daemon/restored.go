@@ -149,6 +149,9 @@ func (d *daemon) bindToRestores(o *node.Options) (err error) {
 	o.Restores = d.restores
 	o.Archive.Prepared = d.restores.Dirs().Prepared()
 	o.Archive.Awaited = d.restores.AwaitsArchive
+	if o.LastRestore, err = d.restores.LastBranch(); err != nil {
+		return datadir.ExplainPermissionError(err, d.config.Data)
+	}
 	if o.MovedFile, err = d.restores.Dirs().MovedFile(); err != nil || d.config.Sharded() {
 		return datadir.ExplainPermissionError(err, d.config.Data)
 	}

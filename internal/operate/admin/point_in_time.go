@@ -81,6 +81,8 @@ type SalvageRequest struct {
 	Resolve Resolution `json:"resolve,omitempty"`
 	// CheckExcept asks only for [SalvageResult.Unmatched] and [SalvageResult.Deletions].
 	CheckExcept bool `json:"check_except,omitempty"`
+	// GiveUp salvages nothing, but lets clients write although a restore has undone the range.
+	GiveUp bool `json:"give_up,omitempty"`
 }
 
 // Resolution is a way to resolve the conflicts of a salvage.
@@ -153,6 +155,14 @@ type SalvageResult struct {
 	Same      uint64        `json:"same"`
 	Expired   uint64        `json:"expired"`
 	Items     []SalvageItem `json:"items,omitempty"` // conflicts first, as many as the limit
+
+	// HeldBack counts the Conflicts that are only connected with a change that is not written.
+	HeldBack uint64 `json:"held_back,omitempty"`
+
+	// WasAwaited is set if this request has ended the group's wait for the range. WritesRefused is
+	// [NodeStatus.AwaitedSalvage] after it.
+	WasAwaited    bool   `json:"was_awaited,omitempty"`
+	WritesRefused string `json:"writes_refused,omitempty"`
 
 	// Partial counts the transactions that are applied in part. Transactions lists as many as the
 	// limit, first those with a conflict.

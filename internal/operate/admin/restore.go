@@ -168,6 +168,8 @@ type Changes struct {
 	CopiedFrom string `json:"copied_from,omitempty"`
 	// Settings names the replicated parameters that were set.
 	Settings []string `json:"settings,omitempty"`
+	// Awaited is the last value that was given to the setting of the awaited salvages, or "".
+	Awaited string `json:"awaited,omitempty"`
 	// StateVersion is the version to which the state was raised, or 0.
 	StateVersion int `json:"state_version,omitempty"`
 }
@@ -224,9 +226,18 @@ type Branch struct {
 	Saved string `json:"saved,omitempty"`
 	// NotSaved says why the records after Fork are not offered to salvage.
 	NotSaved string `json:"not_saved,omitempty"`
+	// Awaits has the ranges until whose salvage the restored group refuses writes, the newest
+	// first.
+	Awaits []AwaitedRange `json:"awaits_salvage,omitempty"`
 	// Completed describes the copy if the node has appended records to it. It has some fields of
 	// the result of a restore.
 	Completed json.RawMessage `json:"completed,omitempty"`
+}
+
+// AwaitedRange is a range of undone writes. Except is the --before of its restore.
+type AwaitedRange struct {
+	Name   string `json:"name"`
+	Except string `json:"except,omitempty"`
 }
 
 // AlarmRestoredMembers is raised while a restored shard lacks members.

@@ -114,10 +114,12 @@ type RestoreKeysRequest struct {
 	Scope []int `json:"scope,omitempty"`
 	// MatchesSince, if set, is the time from which they count, although that is before the target.
 	MatchesSince time.Time `json:"matches_since,omitzero"`
+	// DeletionsSince is like MatchesSince for the other deletions from selected keys.
+	DeletionsSince time.Time `json:"deletions_since,omitzero"`
 	// OnlyCheck names the keys that they have removed, in a group that has no part in the series.
 	// LSN is then that of Start.
 	OnlyCheck bool `json:"only_check,omitempty"`
-	// Routine says that matches outside the series, and removals of elements, are no mistake.
+	// Routine says that no deletion is a mistake, other than the matches of the series.
 	Routine bool `json:"routine,omitempty"`
 	// RefuseCreated refuses the run if a key with [KeyCreated] would return.
 	RefuseCreated bool `json:"refuse_created,omitempty"`
@@ -146,13 +148,13 @@ const (
 
 	KeyReturned  KeyVerdict = "returned"  // an earlier attempt has written it
 	KeyUnrelated KeyVerdict = "unrelated" // it has changed, but the mistake has not removed it
-	KeyEmptied   KeyVerdict = "emptied"   // a collection that began and ended during the mistake
 
 	// These come in addition to another verdict.
-	KeyOutdated KeyVerdict = "outdated" // its value lacks writes that were removed later
 	KeyCreated  KeyVerdict = "created"  // it was created during the mistake, and is written
-	KeyMissed   KeyVerdict = "missed"   // another match has removed a value that is not back
-	KeyShrunk   KeyVerdict = "shrunk"   // it lacks elements that were removed during the mistake
+	KeyMissed   KeyVerdict = "missed"   // another deletion has removed a value that is not back
+	KeyShrunk   KeyVerdict = "shrunk"   // a deletion has removed elements that are not back
+	KeyEmptied  KeyVerdict = "emptied"  // it is back, but a client may have taken from it
+	KeyOutdated KeyVerdict = "outdated" // it is back, but lacks writes that were removed later
 )
 
 // KeyCounts counts keys by their verdict.
@@ -215,7 +217,10 @@ type ListedKey struct {
 	Truncated bool       `json:"truncated,omitempty"`
 	Type      string     `json:"type,omitempty"` // as in the reply of TYPE
 	Verdict   KeyVerdict `json:"verdict"`
-	LSN       wal.LSN    `json:"lsn,omitempty"` // with [KeyOutdated]: it has the last write
+	// The states from FirstLSN to LSN have what a key with [KeyMissed] or [KeyShrunk] lacks. With
+	// [KeyOutdated], LSN has the last write, unless the mistake is a deletion.
+	FirstLSN wal.LSN `json:"first_lsn,omitempty"`
+	LSN      wal.LSN `json:"lsn,omitempty"`
 }
 
 // KeyList is a part of the keys that a restore names.
@@ -235,14 +240,16 @@ type RestoreKeysResult struct {
 	Back uint64 `json:"back"`
 	// Unselected counts the deletions of the mistake whose keys the request does not select.
 	Unselected uint64 `json:"unselected,omitempty"`
-	// RemovedSince counts the keys with [KeyMissed] that a match has removed after the start.
+	// RemovedSince counts the keys with [KeyMissed] that were deleted after the start.
 	RemovedSince uint64 `json:"removed_since,omitempty"`
 	// MayBeRoutine counts the named keys that [RestoreKeysRequest.Routine] would not name.
 	MayBeRoutine uint64 `json:"may_be_routine,omitempty"`
 	// OtherFlush is set if a flush matches, and its keys are neither restored nor known.
 	OtherFlush bool `json:"other_flush,omitempty"`
-	// UnreadFrom is the first record before the start that cannot be read, or 0.
+	// UnreadFrom is a record before the start that counts and cannot be read, or 0.
 	UnreadFrom wal.LSN `json:"unread_from,omitempty"`
+	// Unnoted is set if a key is named because a record does not say what it has deleted.
+	Unnoted bool `json:"unnoted,omitempty"`
 
 	// These describe the keys that are written.
 	NearsSizeLimit bool       `json:"nears_size_limit,omitempty"` // in a plan: they may not fit

@@ -93,3 +93,11 @@ type SizeLimitStatus struct {
 	EvictDatabases []int    `json:"evict_databases,omitempty"`
 	Evicted        uint64   `json:"evicted_keys"` // by this node since it started
 }
+
+// ShownName returns the name as a table has it.
+func (r UsageRow) ShownName() string {
+	if r.Truncated {
+		return r.Name + "..."
+	}
+	return r.Name
+}

@@ -369,6 +369,9 @@ func (e *diagnosis) checkService() {
 	if why := e.rows[e.st.Active].NotServing; why != "" {
 		e.addWithReasons("not-serving", "the active "+e.st.Active+" cannot serve", []string{why})
 	}
+	if text := e.rows[e.st.Active].AwaitedSalvage; text != "" {
+		e.addFinding("", "awaits-salvage", KindOf("awaits-salvage").PlainFix(), "%s", text)
+	}
 	if text := e.rows[e.st.Active].Closed; text != "" {
 		e.addFinding("", "closed", "see replctl reshard status", "a reshard has closed the group to clients: %s", text)
 	}

@@ -120,7 +120,7 @@ func IsUnableToServe(n admin.NodeStatus) bool {
 
 // IsRefusingWrites reports whether n is an active in the condition [RefusesWrites].
 func IsRefusingWrites(n admin.NodeStatus) bool {
-	return activeHasAlarm(n, "import", "disk-full", "size-limit-reached")
+	return activeHasAlarm(n, "import", "disk-full", "size-limit-reached") || n.AwaitedSalvage != ""
 }
 
 func activeHasAlarm(n admin.NodeStatus, names ...string) bool {

@@ -21,7 +21,8 @@ type EffectFilter struct {
 }
 
 // Parse parses "KIND [PATTERN]", where KIND is DEL, SET, CLEAR or ANY. DEL also matches a clear of
-// all keys. UNLINK stands for DEL, and FLUSHALL and FLUSHDB for CLEAR: the log has only effects.
+// all keys, but no pop, move or GETDEL. UNLINK stands for DEL, and FLUSHALL and FLUSHDB for CLEAR:
+// the log has only effects.
 func Parse(text string) (EffectFilter, error) {
 	kind, pattern, _ := strings.Cut(strings.TrimSpace(text), " ")
 	p := EffectFilter{pattern: []byte(strings.TrimSpace(pattern))}
@@ -79,7 +80,7 @@ func (p EffectFilter) Matches(e layout.Effect) bool {
 		return false
 	case e.Op == layout.OpClear:
 		return p.op != layout.OpSet
-	case p.op == layout.OpClear || (p.op != 0 && p.op != e.Op):
+	case p.op == layout.OpClear || (p.op != 0 && (p.op != e.Op || e.IsTake())):
 		return false
 	}
 	return glob.Match(p.pattern, e.Key, false)
@@ -91,6 +92,9 @@ func (p EffectFilter) MatchesKey(k *keychange.Key) bool {
 	e := layout.Effect{Op: layout.OpSet, Row: layout.RowKey, Database: k.Database, Key: []byte(k.Key)}
 	if k.Deleted {
 		e.Op = layout.OpDelete
+	}
+	if !k.Taken {
+		e.Loss = layout.LostValue
 	}
 	return p.Matches(e)
 }

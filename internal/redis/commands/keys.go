@@ -151,6 +151,7 @@ func cmdCopy(c *Call) error {
 	}
 	c.W.Int(1)
 	defer c.Txn.SelectDB(c.Txn.SelectDB(db))
+	defer c.Txn.MarkReplaced(to)
 	return c.copyTo(to, e)
 }
 

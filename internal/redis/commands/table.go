@@ -68,6 +68,9 @@ type Command struct {
 	Doc           string
 	Subs          []*Command
 	Do            func(*Call) error
+	// Takes is set if the client receives or moves what the command removes; see
+	// [kv.Txn.SetTaking]. It is implied by a first key with the flags "access delete".
+	Takes bool
 	// Prepare, if set, does the work that needs only the arguments; see [Call.Prepared].
 	Prepare func(args [][]byte) any
 	// Module is nil unless the command belongs to one. Event is then its keyspace event, if any.
@@ -136,6 +139,9 @@ func NewTable(groups ...[]*Command) *Table {
 // Add appends a command to the table.
 func (t *Table) Add(c *Command) {
 	c.Full, c.specs = c.Name, parseSpecs(c)
+	if c.Takes || strings.HasPrefix(c.Specs, "RW access delete") {
+		c.Do = taking(c.Do)
+	}
 	t.ByName[c.Name] = c
 	t.list = append(t.list, c)
 	if c.Module != nil && !slices.Contains(t.modules, c.Module) {
@@ -145,6 +151,14 @@ func (t *Table) Add(c *Command) {
 		sub.Module = c.Module
 		sub.Full, sub.specs = c.Name+"|"+sub.Name, parseSpecs(sub)
 		sub.Group, sub.Since = cmp.Or(sub.Group, c.Group), cmp.Or(sub.Since, c.Since)
+	}
+}
+
+func taking(do func(*Call) error) func(*Call) error {
+	return func(c *Call) error {
+		c.Txn.SetTaking(true)
+		defer c.Txn.SetTaking(false)
+		return do(c)
 	}
 }
 

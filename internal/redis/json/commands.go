@@ -23,6 +23,8 @@ func Commands() []*commands.Command {
 	arrAppend.Prepare = parseValues(3, 1)
 	arrInsert := grows("json.arrinsert", -5, cmdArrInsert, "Inserts into the arrays at a path.")
 	arrInsert.Prepare = parseValues(4, 1)
+	arrPop := writes("json.arrpop", -2, cmdArrPop, "Removes and returns an element of the arrays at a path.")
+	arrPop.Takes = true
 
 	return commands.WithDocGroup("json", []*commands.Command{
 		set, merge, mset, mget, forget, arrAppend, arrInsert, debugCommand(),
@@ -40,7 +42,7 @@ func Commands() []*commands.Command {
 		writes("json.numincrby", 4, arithmetic(document.Add), "Adds to the numbers at a path."),
 		writes("json.nummultby", 4, arithmetic(document.Multiply), "Multiplies the numbers at a path."),
 		writes("json.numpowby", 4, arithmetic(document.Power), "Raises the numbers at a path to a power."),
-		writes("json.arrpop", -2, cmdArrPop, "Removes and returns an element of the arrays at a path."),
+		arrPop,
 		writes("json.arrtrim", 5, cmdArrTrim, "Keeps a range of the arrays at a path."),
 		grows("json.strappend", -3, cmdStrAppend, "Appends to the strings at a path."),
 	})

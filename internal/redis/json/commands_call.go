@@ -60,6 +60,9 @@ func (h handler) do(outer *commands.Call) error {
 			return err
 		}
 		c.leaveMemo()
+		if c.doc.IsCut() {
+			defer c.Txn.MarkCut(c.Args[1])
+		}
 		return c.stored.Replace(c.doc.Edits())
 	})
 	if text, ok := errors.AsType[refusal](err); ok {

@@ -83,6 +83,9 @@ func addOperation(c *admin.Changes, op layout.Operation) {
 			c.Settings = append(c.Settings, parameter)
 		}
 	}
+	if set && bytes.Equal(op.Key, layout.SettingRow(rules.AwaitedSetting)) {
+		c.Awaited = string(layout.ScriptSource(op.Value))
+	}
 	if set && bytes.Equal(op.Key, layout.SettingRow(PlanSetting)) {
 		c.CopiedFrom = CopiedFrom(op.Value[1:]) // after the version
 	}

@@ -133,6 +133,7 @@ func (a *attempt) decideAndCommit(ctx context.Context) (b admin.Branch, err erro
 			b.NotSaved = err.Error()
 		}
 	}
+	b.Awaits = a.facts.Awaits(b)
 	if err := a.o.InheritDiverged(a.dir, a.logStart.LSN); err != nil {
 		a.o.Logger.Warn("quarantined records stay only in the replaced copy", "error", err)
 	}

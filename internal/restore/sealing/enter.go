@@ -14,6 +14,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/base/sleep"
 	"repld/internal/group/restore/rules"
+	"repld/internal/operate/admin"
 	"repld/internal/sharding"
 )
 
@@ -142,6 +143,15 @@ func (s *Service) Lineage() (lineage rules.Lineage, err error) {
 		lineage.Prepared = len(record.Prepared) > 0
 	}
 	return lineage, cmp.Or(ledgerErr, err)
+}
+
+// LastBranch describes the restore that has begun the group's history, if this node took part.
+func (s *Service) LastBranch() (admin.Branch, error) {
+	l, err := s.ledger()
+	if next := l.Successor; next != nil && next.History == s.o.History(s.o.Data) {
+		return admin.ValueOrZero(next.Branch), err
+	}
+	return admin.Branch{}, err
 }
 
 // RunUnlessReplaced calls run, which opens the group, while it watches the archive for a later

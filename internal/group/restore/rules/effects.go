@@ -23,6 +23,7 @@ func Append(first, second admin.Changes) admin.Changes {
 		Users: map[string]bool{}, CopiedFrom: cmp.Or(first.CopiedFrom, second.CopiedFrom),
 		Settings:     sortedSet(first.Settings, second.Settings),
 		StateVersion: max(first.StateVersion, second.StateVersion),
+		Awaited:      cmp.Or(second.Awaited, first.Awaited),
 	}
 	maps.Copy(sum.Users, first.Users)
 	maps.Copy(sum.Users, second.Users)

@@ -188,6 +188,7 @@ func cmdXGroupDestroy(c *commands.Call) error {
 	}
 	c.W.Int(1)
 	s.Touch() // wake blocked consumers so that they see the group is gone
+	defer c.Txn.MarkCut(c.Args[2])
 	return s.Save()
 }
 

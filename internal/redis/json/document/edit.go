@@ -160,7 +160,7 @@ func (v Value) Extend(suffix Literal) {
 func (v Value) Clear() bool {
 	switch {
 	case v.HasChildren():
-		v.doc.replace(v.start+1, v.end()-1, nil)
+		v.doc.cut(v.start+1, v.end()-1)
 	case v.IsNumber() && string(v.Text()) != "0":
 		v.Set(Literal{Text: []byte("0")})
 	default:
@@ -172,10 +172,10 @@ func (v Value) Clear() bool {
 // Trim keeps the elements of an array from first to last, both included.
 func (v Value) Trim(first, last int) {
 	if first > 0 {
-		v.doc.replace(v.start+1, v.Element(first).start, nil)
+		v.doc.cut(v.start+1, v.Element(first).start)
 	}
 	if from, to := v.Element(last).end(), v.end()-1; from < to {
-		v.doc.replace(from, to, nil)
+		v.doc.cut(from, to)
 	}
 }
 
@@ -205,7 +205,15 @@ func (d *Document) Remove(values ...Value) int {
 		} else if d.text[start-1] == ',' {
 			start--
 		}
-		d.replace(start, end, nil)
+		d.cut(start, end)
 	}
 	return len(values)
 }
+
+func (d *Document) cut(start, end int) {
+	d.isCut = true
+	d.replace(start, end, nil)
+}
+
+// IsCut reports whether the edits remove members or elements.
+func (d *Document) IsCut() bool { return d.isCut }

@@ -12,6 +12,7 @@ type Document struct {
 	text   []byte
 	budget *Budget
 	edits  []Edit
+	isCut  bool
 	index  index
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -139,6 +140,23 @@ func (c *Cluster) WaitHealthy(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+var awaitedRange = regexp.MustCompile("salvage give-up [^/]+/([^`]+)")
+
+// GiveUpSalvages lets the node's group accept writes after a rollback, without those that it has
+// undone.
+func (n *Node) GiveUpSalvages(ctx context.Context) error {
+	status, err := n.Admin().Status(ctx, false)
+	for _, row := range status.Nodes {
+		for why := row.AwaitedSalvage; why != "" && err == nil; {
+			var result admin.SalvageResult
+			req := admin.SalvageRequest{Name: awaitedRange.FindStringSubmatch(why)[1], GiveUp: true}
+			result, err = admin.Salvage.Call(ctx, n.Admin(), req, nil)
+			why = result.WritesRefused
+		}
+	}
+	return err
 }
 
 // Contact returns a data node whose admin requests address g. It prefers a running one.

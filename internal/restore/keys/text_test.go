@@ -1,4 +1,4 @@
-package main
+package keys
 
 import (
 	"errors"
@@ -7,17 +7,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"repld/internal/operate/admin"
+	"repld/internal/operate/cmdline"
 )
 
-func finishedKeyRestore(before string, groups ...*keyGroup) *keyRestore {
-	r := &keyRestore{
-		app:             &app{now: time.Now},
-		restoreCommands: restoreCommands{cmd: &cobra.Command{Use: "restore"}},
-		result:          keyRestoreResult{Groups: groups},
-	}
+func finishedKeyRestore(before string, groups ...*Group) *Run {
+	typed := func(...string) cmdline.Line { return cmdline.Line{"restore"} }
+	r := New(Options{
+		Now: time.Now, Typed: typed, WithTime: func(string, ...string) cmdline.Line { return typed() },
+	})
+	r.Result.Groups = groups
 	r.o.Before = before
 	for _, g := range groups {
 		g.Base, g.Done = "checkpoint", true
@@ -26,9 +25,9 @@ func finishedKeyRestore(before string, groups ...*keyGroup) *keyRestore {
 	return r
 }
 
-func (r *keyRestore) text() string {
+func (r *Run) text() string {
 	var out strings.Builder
-	r.write(&out)
+	r.WriteText(&out)
 	return out.String()
 }
 
@@ -38,13 +37,13 @@ func TestExitCodeOfKeyRestore(t *testing.T) {
 		result = admin.RestoreKeysResult
 		counts = admin.KeyCounts
 	)
-	for want, results := range map[int][]result{
-		exitOK: {
+	for want, results := range map[bool][]result{
+		true: {
 			{KeyCounts: counts{Same: 1}},
 			{KeyCounts: counts{Restored: 1, Unrelated: 1, Expired: 1, Created: 1}, Back: 1},
 			{KeyCounts: counts{Returned: 1, Expired: 1}, Back: 1},
 		},
-		exitDegraded: {
+		false: {
 			{},
 			{KeyCounts: counts{Same: 800, Expired: 200}},
 			{KeyCounts: counts{Differs: 1}},
@@ -56,11 +55,12 @@ func TestExitCodeOfKeyRestore(t *testing.T) {
 			{KeyCounts: counts{Restored: 1, Shrunk: 1}},
 			{KeyCounts: counts{Restored: 1}, OtherFlush: true},
 			{KeyCounts: counts{Restored: 1}, UnreadFrom: 7},
+			{KeyCounts: counts{Restored: 1}, Unnoted: true},
 		},
 	} {
 		for _, result := range results {
-			if got := finishedKeyRestore("CLEAR", &keyGroup{RestoreKeysResult: result}).exitCode(); got != want {
-				t.Errorf("%+v exits with %d", result, got)
+			if got := finishedKeyRestore("CLEAR", &Group{RestoreKeysResult: result}).Succeeded(); got != want {
+				t.Errorf("%+v succeeds: %t", result, got)
 			}
 		}
 	}
@@ -68,7 +68,7 @@ func TestExitCodeOfKeyRestore(t *testing.T) {
 
 func TestQueuesAreNamedBeforeOtherKeys(t *testing.T) {
 	for _, isText := range []bool{true, false} {
-		g := new(keyGroup)
+		g := new(Group)
 		for _, typ := range []string{"string", "hash"} {
 			for i := range 400 {
 				g.names.add([]admin.ListedKey{{Name: fmt.Sprint(typ, i), Type: typ, Verdict: admin.KeyDiffers}}, isText)
@@ -97,7 +97,7 @@ func TestRangeOfMistakeIsQuestioned(t *testing.T) {
 		"go on after the end":     {Mistake: burst(100, 101), Later: 1},
 		"go on for over a minute": {Mistake: burst(100, 161)},
 	} {
-		g := &keyGroup{Target: target}
+		g := &Group{Target: target}
 		g.Restored = 1
 		r := finishedKeyRestore("DEL *", g)
 		text := r.text()
@@ -110,9 +110,9 @@ func TestRangeOfMistakeIsQuestioned(t *testing.T) {
 	}
 }
 
-func groupWithMistake(name string, counts admin.KeyCounts) *keyGroup {
+func groupWithMistake(name string, counts admin.KeyCounts) *Group {
 	at := time.Unix(1000, 0)
-	g := &keyGroup{Group: name}
+	g := &Group{Group: name}
 	g.Target = admin.KeyTarget{LSN: 7, Mistake: admin.Burst{First: at, Last: at, LastLSN: 8, Records: 1}}
 	g.KeyCounts = counts
 	return g
@@ -134,15 +134,33 @@ func TestCommandsKeepWhatIsIncomplete(t *testing.T) {
 	}
 }
 
-// R37: --routine is offered only if it would excuse something, and a plan says what it cannot see.
-func TestPlanNamesItsLimits(t *testing.T) {
+// R37: --routine is offered only if it would excuse something.
+func TestRoutineIsOfferedIfItHelps(t *testing.T) {
 	g := groupWithMistake("g", admin.KeyCounts{Restored: 1, Outdated: 1})
 	r := finishedKeyRestore("DEL *", g)
 	r.o.Plan = true
-	if text := r.text(); strings.Contains(text, "--routine") || !strings.Contains(text, cannotTell) {
+	if text := r.text(); strings.Contains(text, "--routine") {
 		t.Error(text)
 	}
 	if g.MayBeRoutine = 1; !strings.Contains(r.text(), "add --routine") {
 		t.Error(r.text())
+	}
+}
+
+// R37: each named key has a command whose target is a state with what the key lacks.
+func TestCommandsForEarlierValues(t *testing.T) {
+	g := groupWithMistake("g", admin.KeyCounts{})
+	g.names.add([]admin.ListedKey{
+		{Name: "late", Verdict: admin.KeyShrunk, FirstLSN: 6, LSN: 9},
+		{Name: `a*\xff\n`, Verdict: admin.KeyMissed, LSN: 5},
+		{Name: "long", Truncated: true, Verdict: admin.KeyShrunk, FirstLSN: 5, LSN: 7},
+		{Name: "other", Database: 1, Verdict: admin.KeyShrunk, LSN: 9},
+	}, true)
+	got := strings.Join(finishedKeyRestore("DEL *", g).earlierCommands(), "\n")
+	want := `restore --keys 'a\*??' --keys 'long*' --db 0 --to-lsn 5 --replace --plan
+restore --keys late --db 0 --to-lsn 9 --replace --plan
+restore --keys other --db 1 --to-lsn 9 --replace --plan`
+	if got != want {
+		t.Errorf("got:\n%s", got)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package keys
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"repld/internal/operate/admin"
+	"repld/internal/operate/table"
 )
 
 // printedKeys is how many keys each list of the text has.
@@ -14,7 +15,7 @@ const printedKeys = 50
 
 // keyNames sorts the keys that a node names into lists, so that none displaces those of another.
 type keyNames struct {
-	notReturned, outdated, replaced, created, expired, missed, shrunk []admin.ListedKey
+	notReturned, outdated, replaced, created, expired, missed, shrunk, emptied []admin.ListedKey
 }
 
 func (n *keyNames) listOf(v admin.KeyVerdict) *[]admin.ListedKey {
@@ -31,6 +32,8 @@ func (n *keyNames) listOf(v admin.KeyVerdict) *[]admin.ListedKey {
 		return &n.missed
 	case admin.KeyShrunk:
 		return &n.shrunk
+	case admin.KeyEmptied:
+		return &n.emptied
 	default:
 		return &n.notReturned
 	}
@@ -40,7 +43,7 @@ func (n *keyNames) listOf(v admin.KeyVerdict) *[]admin.ListedKey {
 func (n *keyNames) add(keys []admin.ListedKey, onlyPrinted bool) {
 	for _, k := range keys {
 		list := n.listOf(k.Verdict)
-		if *list = append(*list, k); onlyPrinted && len(*list) > 2*printedKeys {
+		if *list = append(*list, k); onlyPrinted && len(*list) > printedKeys {
 			*list = byImportance(*list)[:printedKeys]
 		}
 	}
@@ -57,13 +60,13 @@ func byImportance(keys []admin.ListedKey) []admin.ListedKey {
 }
 
 // takeNames completes the result of a group with the keys that its events have named.
-func (g *keyGroup) takeNames() {
+func (g *Group) takeNames() {
 	n := &g.names
 	if g.Back > 0 {
 		n.expired = nil // the node names them only until then
 	}
 	g.Listed = slices.Concat(byImportance(n.notReturned), byImportance(n.missed), byImportance(n.shrunk),
-		byImportance(n.replaced), byImportance(n.expired))
+		byImportance(n.emptied), byImportance(n.replaced), byImportance(n.expired))
 	g.CreatedKeys = byImportance(n.created)
 	g.Target.Listed = byImportance(n.outdated)
 	g.Target.Outdated += g.Outdated
@@ -74,14 +77,14 @@ func (g *keyGroup) takeNames() {
 func writeListedKeys(w io.Writer, title string, listed []admin.ListedKey, total uint64) {
 	var rows [][]string
 	for _, k := range listed[:min(len(listed), printedKeys)] {
-		name := usageName(admin.UsageRow{Name: k.Name, Truncated: k.Truncated})
+		name := admin.UsageRow{Name: k.Name, Truncated: k.Truncated}.ShownName()
 		rows = append(rows, []string{string(k.Verdict), fmt.Sprint(k.Database), `"` + name + `"`, k.Type})
 	}
 	if rows == nil {
 		return
 	}
 	fmt.Fprintf(w, "\n%s:\n", title)
-	writeTable(w, []string{"VERDICT", ">DB", "KEY", "TYPE"}, rows)
+	table.Write(w, []string{"VERDICT", ">DB", "KEY", "TYPE"}, rows)
 	if shown := uint64(len(rows)); total > shown {
 		fmt.Fprintf(w, "… and %d more; -o json lists them all\n", total-shown)
 	}

@@ -1,4 +1,4 @@
-package main
+package keys
 
 import (
 	"cmp"
@@ -13,19 +13,20 @@ import (
 	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
+	"repld/internal/operate/table"
 	"repld/internal/recovery"
 	"repld/internal/restore"
 )
 
 // findTargets leaves out the groups that have no target, unless those are all.
-func (r *keyRestore) findTargets(ctx context.Context) error {
-	all, failures := r.result.Groups, make([]error, len(r.result.Groups))
-	r.result.Groups = nil
+func (r *Run) findTargets(ctx context.Context) error {
+	all, failures := r.Result.Groups, make([]error, len(r.Result.Groups))
+	r.Result.Groups = nil
 	for i, g := range all {
 		req := r.searchOf(g)
 		req.Ago = r.o.Ago
 		if failures[i] = r.findTarget(ctx, g, req); failures[i] == nil {
-			r.result.Groups = append(r.result.Groups, g)
+			r.Result.Groups = append(r.Result.Groups, g)
 		}
 	}
 	for _, err := range failures {
@@ -33,7 +34,7 @@ func (r *keyRestore) findTargets(ctx context.Context) error {
 			return err
 		}
 	}
-	if r.result.Groups == nil {
+	if r.Result.Groups == nil {
 		return errors.Join(failures...)
 	}
 	for i, err := range failures {
@@ -47,9 +48,9 @@ func (r *keyRestore) findTargets(ctx context.Context) error {
 		}
 		switch reason := admin.ReasonOf(err); {
 		case reason == admin.ReasonNoMatch && (r.o.AfterByGroup == nil || r.namesRemoval()):
-			r.result.NoMatch = append(r.result.NoMatch, all[i].Group)
+			r.Result.NoMatch = append(r.Result.NoMatch, all[i].Group)
 			if r.namesRemoval() {
-				r.result.Others = append(r.result.Others, all[i])
+				r.Result.Others = append(r.Result.Others, all[i])
 			}
 		case reason == admin.ReasonTargetTooOld:
 			// For the commands: the range that was given, or an empty one that its log does not
@@ -67,16 +68,16 @@ func (r *keyRestore) findTargets(ctx context.Context) error {
 
 // keepToCommonEnd bridges a pause in one group during which the mistake has gone on in another. It
 // only checks a group whose matches all follow the mistake, or --replace would discard good values.
-func (r *keyRestore) keepToCommonEnd(ctx context.Context) error {
-	if r.hasEnd() || !r.namesRemoval() {
+func (r *Run) keepToCommonEnd(ctx context.Context) error {
+	if r.o.hasEnd() || !r.namesRemoval() {
 		return nil
 	}
 	common, _ := r.bursts().FirstSeries()
-	for _, g := range slices.Clone(r.result.Groups) {
+	for _, g := range slices.Clone(r.Result.Groups) {
 		own := g.Target.Mistake
 		if own.First.After(common.Last) {
-			r.result.Groups = slices.DeleteFunc(r.result.Groups, func(other *keyGroup) bool { return other == g })
-			r.result.Others = append(r.result.Others, g)
+			r.Result.Groups = slices.DeleteFunc(r.Result.Groups, func(other *Group) bool { return other == g })
+			r.Result.Others = append(r.Result.Others, g)
 			continue
 		}
 		if g.Target.Later == 0 || !common.Last.After(own.Last) {
@@ -92,22 +93,22 @@ func (r *keyRestore) keepToCommonEnd(ctx context.Context) error {
 	return nil
 }
 
-func (r *keyRestore) searchOf(g *keyGroup) admin.KeyTargetRequest {
+func (r *Run) searchOf(g *Group) admin.KeyTargetRequest {
 	return admin.KeyTargetRequest{
-		Start: g.Start, Keys: r.patterns, ToLSN: r.o.ToLSN, ToTime: r.o.ToTime, Before: r.o.Before,
-		After: cmp.Or(r.o.AfterByGroup[g.Group], r.o.After), Since: r.o.Since, Databases: r.databases,
-		Through: cmp.Or(r.through.byGroup[g.Group], r.through.lsn), Until: r.untilTime,
+		Start: g.Start, Keys: r.o.Patterns, ToLSN: r.o.ToLSN, ToTime: r.o.ToTime, Before: r.o.Before,
+		After: cmp.Or(r.o.AfterByGroup[g.Group], r.o.After), Since: r.o.Since, Databases: r.o.Databases,
+		Through: cmp.Or(r.o.ThroughByGroup[g.Group], r.o.Through), Until: r.o.Until,
 		Revision: admin.KeyRestoreRevision, Plan: r.o.Plan,
 	}
 }
 
-func (r *keyRestore) findTarget(ctx context.Context, g *keyGroup, req admin.KeyTargetRequest) (err error) {
+func (r *Run) findTarget(ctx context.Context, g *Group, req admin.KeyTargetRequest) (err error) {
 	g.Target, err = admin.FindKeyTarget.Call(ctx, g.client, req, r.progressOf(g))
 	return r.inGroup(g.Group, err)
 }
 
 // bursts returns the matches of all groups, by time. Some overlap.
-func (r *keyRestore) bursts() (all recovery.Bursts) {
+func (r *Run) bursts() (all recovery.Bursts) {
 	for _, g := range r.allGroups() {
 		all = append(all, g.Target.Matches...)
 		if g.Target.Mistake.Records > 0 { // Matches may lack parts of it
@@ -119,8 +120,8 @@ func (r *keyRestore) bursts() (all recovery.Bursts) {
 }
 
 // checkMatches refuses to guess which of several matches is the mistake (R36).
-func (r *keyRestore) checkMatches() error {
-	if r.cmd.Flags().Changed("since") || r.cmd.Flags().Changed("after") || !r.bursts().AreFarApart() {
+func (r *Run) checkMatches() error {
+	if r.o.HasStart || !r.bursts().AreFarApart() {
 		return nil
 	}
 	var text strings.Builder
@@ -133,15 +134,15 @@ func (r *keyRestore) checkMatches() error {
 const endInDoubt = "the matches go on for over a minute, and so may include routine deletions; " +
 	"say where the mistake ends, with --until TIME or --through LSN"
 
-func (r *keyRestore) endIsInDoubt() bool {
+func (r *Run) endIsInDoubt() bool {
 	series, _ := r.bursts().FirstSeries()
-	return r.namesRemoval() && !r.hasEnd() && recovery.MayBeRoutine(series)
+	return r.namesRemoval() && !r.o.hasEnd() && recovery.MayBeRoutine(series)
 }
 
 // matchesSince returns the time from which matches count in all groups, although the range begins
 // later.
-func (r *keyRestore) matchesSince() time.Time {
-	times := []time.Time{r.bursts()[0].First.Add(-recovery.LookBack)}
+func (r *Run) matchesSince() time.Time {
+	times := []time.Time{r.deletionsSince()}
 	switch hasAfter := r.o.After != 0 || r.o.AfterByGroup != nil; {
 	case r.o.Since.IsZero():
 	case hasAfter:
@@ -157,23 +158,23 @@ func (r *keyRestore) matchesSince() time.Time {
 	return slices.MinFunc(times, time.Time.Compare)
 }
 
-func hasEarlier(g *keyGroup) bool { return g.Target.Earlier != nil }
+func hasEarlier(g *Group) bool { return g.Target.Earlier != nil }
 
 // beginsInSeries reports whether a match before the range leads to its first without a pause.
-func (r *keyRestore) beginsInSeries() bool {
-	return r.inAnyGroup(func(g *keyGroup) bool {
+func (r *Run) beginsInSeries() bool {
+	return r.inAnyGroup(func(g *Group) bool {
 		earlier := g.Target.Earlier
 		return earlier != nil && recovery.Continues(earlier[len(earlier)-1].Last, r.bursts()[0].First)
 	})
 }
 
 // writeRange warns of what may be wrong with the ends of the mistake.
-func (r *keyRestore) writeRange(w io.Writer) {
+func (r *Run) writeRange(w io.Writer) {
 	var later uint64
-	for _, g := range r.result.Groups {
+	for _, g := range r.Result.Groups {
 		later += g.Target.Later
 	}
-	for _, g := range r.result.Others {
+	for _, g := range r.Result.Others {
 		later += g.Target.Mistake.Records + g.Target.Later
 	}
 	if !r.inAnyGroup(hasEarlier) && later == 0 && !r.bursts().AreFarApart() {
@@ -189,15 +190,15 @@ func (r *keyRestore) writeRange(w io.Writer) {
 	case r.endIsInDoubt():
 		fmt.Fprintln(w, "WARNING:", endInDoubt)
 	case r.namesRemoval() && later > 0:
-		fmt.Fprintf(w, "WARNING: the matches go on after the end of the mistake, with %s; if those are "+
-			"part of it, give a later --until or --through\n", plural.Count(later, "record"))
-	case !r.namesRemoval() && r.bursts().AreFarApart(), hasPause && !r.hasEnd():
+		fmt.Fprintf(w, "WARNING: the matches go on after the end of the mistake, with %s; their keys "+
+			"DO NOT RETURN without a later --until or --through\n", plural.Count(later, "record"))
+	case !r.namesRemoval() && r.bursts().AreFarApart(), hasPause && !r.o.hasEnd():
 		fmt.Fprintln(w, "WARNING: the matches are far apart in time, so the first may not be the mistake")
 	}
 }
 
 // writeMatches prints a table of the matches, by time.
-func (r *keyRestore) writeMatches(w io.Writer) {
+func (r *Run) writeMatches(w io.Writer) {
 	type groupBurst struct {
 		admin.Burst
 		group string
@@ -218,13 +219,13 @@ func (r *keyRestore) writeMatches(w io.Writer) {
 			fmt.Sprintf("%d-%d", b.FirstLSN, b.LastLSN), fmt.Sprint(b.Records), fmt.Sprint(b.Effects), fmt.Sprint(b.Flushes),
 		})
 	}
-	writeTable(w, []string{"FROM", "TO", "GROUP", "LSNS", ">RECORDS", ">MATCHES", ">FLUSHES"}, rows)
+	table.Write(w, []string{"FROM", "TO", "GROUP", "LSNS", ">RECORDS", ">MATCHES", ">FLUSHES"}, rows)
 	if isCut {
 		fmt.Fprintln(w, "… between the first and the last, only the largest are listed")
 	}
 }
 
-func (r *keyRestore) writeTarget(w io.Writer, g *keyGroup) {
+func (r *Run) writeTarget(w io.Writer, g *Group) {
 	t := g.Target
 	fmt.Fprintf(w, "the target of group %s is LSN %d", g.Group, t.LSN)
 	if !t.Time.IsZero() {

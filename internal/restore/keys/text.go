@@ -1,4 +1,4 @@
-package main
+package keys
 
 import (
 	"cmp"
@@ -11,6 +11,8 @@ import (
 	"repld/internal/base/bytesize"
 	"repld/internal/base/plural"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/escape"
+	"repld/internal/operate/table"
 	"repld/internal/recovery"
 )
 
@@ -18,8 +20,9 @@ import (
 // none of them again.
 const rollbackIsFasterFrom = 1 << 30
 
-func (r *keyRestore) write(w io.Writer) {
-	for _, g := range r.result.Groups {
+// WriteText prints the result for people.
+func (r *Run) WriteText(w io.Writer) {
+	for _, g := range r.Result.Groups {
 		if g.Base == "" { // it has not begun, or its answer was lost
 			continue
 		}
@@ -30,21 +33,23 @@ func (r *keyRestore) write(w io.Writer) {
 		fmt.Fprintln(w)
 		r.writeWarnings(w, g)
 	}
-	namesText(w, "groups without a match, which are left as they are: %s", r.result.NoMatch)
-	for _, g := range r.result.Others {
+	if names := r.Result.NoMatch; names != nil {
+		fmt.Fprintln(w, "groups without a match, which are left as they are:", escape.Line(strings.Join(names, ", ")))
+	}
+	for _, g := range r.Result.Others {
 		if needsAttention(g) {
-			fmt.Fprintf(w, "group %s has matches outside the range, and is left as it is\n", g.Group)
+			fmt.Fprintf(w, "group %s has no match in the range, and is left as it is\n", g.Group)
 			r.writeNames(w, g)
 			r.writeWarnings(w, g)
 		}
 	}
-	for _, reason := range r.result.TooOld {
+	for _, reason := range r.Result.TooOld {
 		fmt.Fprintf(w, "WARNING: NOT RESTORED: %s\n", reason)
 	}
 	r.writeRange(w)
 	r.writeChoices(w)
 	switch {
-	case r.inAnyGroup(func(g *keyGroup) bool { return !g.Done }):
+	case r.inAnyGroup(func(g *Group) bool { return !g.Done }):
 	case !r.inAnyGroup(hasKeys):
 		fmt.Fprintln(w, "nothing was changed; check the pattern of --keys, and the target")
 	case r.o.Plan:
@@ -54,7 +59,7 @@ func (r *keyRestore) write(w io.Writer) {
 	}
 }
 
-func (r *keyRestore) writeCounts(w io.Writer, g *keyGroup) {
+func (r *Run) writeCounts(w io.Writer, g *Group) {
 	restored, replaced := "restored", "replaced %s, and DISCARDED %s"
 	if r.o.Plan {
 		restored, replaced = "would restore", "would replace %s, and DISCARD %s"
@@ -74,7 +79,6 @@ func (r *keyRestore) writeCounts(w io.Writer, g *keyGroup) {
 	line("left alone: %s with ANOTHER VALUE or TTL", g.Differs)
 	line("left alone: %s with ANOTHER VALUE or TTL, written since the run began", g.Written)
 	line("LEFT OUT: %s that clients have used and deleted since the run began", g.Deleted)
-	line("LEFT OUT: %s created and emptied during the mistake, perhaps by a last pop", g.Emptied)
 	line("left out: %s whose TTL has passed", g.Expired)
 	line("left out: %s deleted by the mistake, but not selected", g.Unselected)
 	if g.Done && !hasKeys(g) {
@@ -82,13 +86,16 @@ func (r *keyRestore) writeCounts(w io.Writer, g *keyGroup) {
 	}
 }
 
-func (r *keyRestore) writeNames(w io.Writer, g *keyGroup) {
+func (r *Run) writeNames(w io.Writer, g *Group) {
 	writeListedKeys(w, "these keys DO NOT RETURN, so their data is INCOMPLETE", g.names.notReturned, g.notReturned())
-	writeListedKeys(w, "these keys LACK WRITES that were deleted or expired later, so their data is INCOMPLETE",
-		g.names.outdated, g.Target.Outdated)
-	writeListedKeys(w, "OTHER MATCHES have removed values of these keys that DO NOT RETURN", g.names.missed, g.Missed)
-	writeListedKeys(w, "these keys LACK ELEMENTS that were removed during the mistake, or have one that was "+
-		"popped last", g.names.shrunk, g.Shrunk)
+	writeListedKeys(w, "OTHER DELETIONS have removed values of these keys, so their data is INCOMPLETE",
+		g.names.missed, g.Missed)
+	writeListedKeys(w, "deletions have removed ELEMENTS of these keys, so their data is INCOMPLETE",
+		g.names.shrunk, g.Shrunk)
+	writeListedKeys(w, "these keys return, but LACK WRITES that were removed later, so their data may be INCOMPLETE",
+		g.names.outdated, g.Outdated)
+	writeListedKeys(w, "these keys return, but a client MAY HAVE TAKEN their value or an element",
+		g.names.emptied, g.Emptied)
 	if r.onlyExpired() {
 		writeListedKeys(w, "these keys DO NOT RETURN, because their TTL has passed", g.names.expired, g.Expired)
 	}
@@ -96,12 +103,16 @@ func (r *keyRestore) writeNames(w io.Writer, g *keyGroup) {
 	writeListedKeys(w, "these keys were created during the mistake, and return too", g.names.created, g.Created)
 }
 
-func (r *keyRestore) writeWarnings(w io.Writer, g *keyGroup) {
+func (r *Run) writeWarnings(w io.Writer, g *Group) {
 	if g.Target.MoreOutdated {
-		fmt.Fprintln(w, "WARNING: other keys MAY LACK WRITES too, because not all writes since the target are known")
+		fmt.Fprintln(w, "WARNING: other keys MAY LACK WRITES too, because not all of the log that counts can be read")
+	}
+	if g.Unnoted {
+		fmt.Fprintln(w, "WARNING: THE LOG CANNOT TELL a deletion from a pop, a move or GETDEL where release "+
+			"0.9.0 or older has written or read it; check the keys")
 	}
 	if g.RemovedSince > 0 {
-		fmt.Fprintf(w, "WARNING: THE MATCHES HAVE GONE ON since the run began, and have deleted %s more\n",
+		fmt.Fprintf(w, "WARNING: DELETIONS HAVE GONE ON since the run began, and have removed %s more\n",
 			plural.Count(g.RemovedSince, "key"))
 	}
 	if g.OtherFlush {
@@ -116,24 +127,29 @@ func (r *keyRestore) writeWarnings(w io.Writer, g *keyGroup) {
 }
 
 // writeChoices leaves them to the operator, because the log does not have the intent.
-func (r *keyRestore) writeChoices(w io.Writer) {
-	lineIf := func(holds func(*keyGroup) bool, line string) {
+func (r *Run) writeChoices(w io.Writer) {
+	lineIf := func(holds func(*Group) bool, line string) {
 		if slices.ContainsFunc(r.allGroups(), holds) {
 			fmt.Fprintln(w, line)
 		}
 	}
-	lineIf(func(g *keyGroup) bool { return g.Missed > 0 || g.OtherFlush },
+	lineIf(func(g *Group) bool { return g.Missed > 0 || g.OtherFlush },
 		"if matches outside the range are a mistake too, plan again with a range that has them (--since, --until)")
-	lineIf(func(g *keyGroup) bool { return g.Missed+g.Shrunk+g.Emptied+g.Target.Outdated > 0 },
-		"a key returns once, from its first removal in the range; for another of its values, take the LSN from "+
-			"replctl log grep KEY, and restore it alone with --to-lsn and --replace")
-	lineIf(func(g *keyGroup) bool { return g.MayBeRoutine > 0 || g.OtherFlush },
-		"only if the matches outside the range and the removals of elements are ROUTINE, such as logouts or the "+
-			"pops of a drained queue, add --routine; what they have removed stays deleted")
+	lineIf(func(g *Group) bool { return g.Outdated > 0 },
+		"a drained queue has its earlier jobs again, and needs nothing else; for another value of an outdated key, "+
+			"take the LSN from replctl log grep KEY, and restore it alone with --to-lsn and --replace")
+	lineIf(func(g *Group) bool { return g.MayBeRoutine > 0 || g.OtherFlush },
+		"only if the other deletions are ROUTINE, such as logouts or finished jobs, add --routine; what they have "+
+			"removed stays deleted")
+	if commands := r.Result.Earlier; commands != nil {
+		fmt.Fprintf(w, "to give the listed keys the value from before those deletions, and DISCARD their later "+
+			"writes, run this; if deletions began over a minute before the range, give an earlier --to-time:\n  %s\n",
+			strings.Join(commands, "\n  "))
+	}
 }
 
 // hasKeysInUse includes a queue that has new jobs, because it can return once those are done.
-func hasKeysInUse(g *keyGroup) bool {
+func hasKeysInUse(g *Group) bool {
 	hasNewJobs := func(k admin.ListedKey) bool {
 		return k.Verdict == admin.KeyDiffers && (k.Type == "list" || k.Type == "zset")
 	}
@@ -141,24 +157,22 @@ func hasKeysInUse(g *keyGroup) bool {
 }
 
 // writeRunEnd says how the keys that have not returned still can.
-func (r *keyRestore) writeRunEnd(w io.Writer) {
+func (r *Run) writeRunEnd(w io.Writer) {
 	switch {
-	case slices.ContainsFunc(r.allGroups(), func(g *keyGroup) bool { return g.RemovedSince > 0 }):
-		fmt.Fprintf(w, "if the later matches are routine, run:\n  %s\n", r.resumeCommand(r.result.Groups).with("--routine"))
+	case slices.ContainsFunc(r.allGroups(), func(g *Group) bool { return g.RemovedSince > 0 }):
+		fmt.Fprintf(w, "if the later ones are routine, run:\n  %s\n", r.resumeCommand(r.Result.Groups).With("--routine"))
 		fmt.Fprintf(w, "if they are the mistake, stop the deletion, and then plan again:\n  %s\n", r.newPlanCommand("through", "until"))
 	case !r.inAnyGroup(hasKeysInUse):
 	case r.namesRemoval():
 		fmt.Fprintf(w, "for the keys in use, pause their producers, let the queues drain, and plan again; "+
-			"no key returns twice:\n  %s\n", r.exactCommand("resume").with("--plan"))
+			"no key returns twice:\n  %s\n", r.exactCommand("resume").With("--plan"))
 	default:
 		fmt.Fprintln(w, "for a key that is in use, pause its clients, and restore only that key, without --resume; "+
 			"if an earlier attempt has restored it, it then RETURNS TWICE")
 	}
-	switch {
-	case !r.inAnyGroup(func(g *keyGroup) bool { return g.Differs > 0 }):
-	default:
+	if r.inAnyGroup(func(g *Group) bool { return g.Differs > 0 }) {
 		fmt.Fprintf(w, "nothing is merged; --replace DISCARDS the present values of those that differ, such as "+
-			"new jobs; to plan that, run:\n  %s\n", r.resumeCommand(r.result.Groups).with("--replace", "--plan"))
+			"new jobs; to plan that, run:\n  %s\n", r.resumeCommand(r.Result.Groups).With("--replace", "--plan"))
 	}
 }
 
@@ -168,14 +182,14 @@ func writePrefixes(w io.Writer, r admin.RestoreKeysResult) {
 		sums = append(sums, append(first, fmt.Sprint(s.Keys), bytesize.Format(s.Bytes)))
 	}
 	for _, p := range r.Prefixes {
-		addSum(p.UsageSum, cmp.Or(usageName(p), "(no prefix)"), fmt.Sprint(p.Database), p.Type)
+		addSum(p.UsageSum, cmp.Or(p.ShownName(), "(no prefix)"), fmt.Sprint(p.Database), p.Type)
 	}
 	if r.OtherPrefixes.Keys > 0 {
 		addSum(r.OtherPrefixes, "(all others)", "-", "-")
 	}
 	if sums != nil {
 		fmt.Fprintln(w)
-		writeTable(w, []string{"PREFIX", ">DB", "TYPE", ">KEYS", ">SIZE"}, sums)
+		table.Write(w, []string{"PREFIX", ">DB", "TYPE", ">KEYS", ">SIZE"}, sums)
 	}
 }
 
@@ -184,58 +198,49 @@ const cannotRepair = `this CANNOT REPAIR, because it merges nothing:
   a key that was recreated, which has either its earlier or its present value
   a queue in use, which does not return, or repeats the jobs that were taken since`
 
-// cannotTell has the classes of TestAccountModel, in which the exit code can be 0 by mistake.
-const cannotTell = `nor can it see these in the log:
-  a last pop or GETDEL, which looks like DEL: what a client has taken returns
-  a later DEL of a queue with one element, which looks like a last pop: that element does not return
-  a deletion in steps, such as an HDEL loop: elements removed before the first match need --to-time`
-
-func (r *keyRestore) writePlanEnd(w io.Writer) {
-	if !r.routine {
-		fmt.Fprintln(w, "matching keys that were DELETED ON PURPOSE since the target return too")
+func (r *Run) writePlanEnd(w io.Writer) {
+	if !r.namesRemoval() {
+		fmt.Fprintln(w, "matching keys that were TAKEN OR DELETED ON PURPOSE since the target return too")
 	}
 	fmt.Fprintln(w, cannotRepair)
-	if r.namesRemoval() {
-		fmt.Fprintln(w, cannotTell)
-	}
-	if r.inAnyGroup(func(g *keyGroup) bool { return g.Target.Flush }) {
+	if r.inAnyGroup(func(g *Group) bool { return g.Target.Flush }) {
 		fmt.Fprintln(w, "after a flush, first PAUSE THE PRODUCERS and let the queues drain; if they still run, "+
 			"do that now, and plan again")
 	} else if r.inAnyGroup(r.mayGoOn) {
 		fmt.Fprintln(w, "the last match is only seconds old; if the deletion still runs, stop it, and plan again")
 	}
-	if r.inAnyGroup(func(g *keyGroup) bool { return !g.Target.Undo.Archived }) {
+	if r.inAnyGroup(func(g *Group) bool { return !g.Target.Undo.Archived }) {
 		fmt.Fprintln(w, "the active keeps what this plan needs for an hour, unless it restarts or its disk is short")
 	}
 	if r.inAnyGroup(rollbackIsFaster) {
 		fmt.Fprintln(w, "replctl restore --in-place is much faster for this much data, but undoes all "+
-			"later writes, and applications must stay stopped until their salvage has ended")
+			"later writes, and refuses new ones until their salvage has ended")
 	}
-	if r.inAnyGroup(func(g *keyGroup) bool { return !g.Target.Undo.Archived && g.Bytes > g.Target.Undo.LogBytes }) {
+	if r.inAnyGroup(func(g *Group) bool { return !g.Target.Undo.Archived && g.Bytes > g.Target.Undo.LogBytes }) {
 		fmt.Fprintln(w, "WARNING: the keys may displace the log that a restart or failover needs to resume "+
 			"the run; to prevent that, raise wal.retain")
 	}
-	if r.replace {
+	if r.o.Replace {
 		fmt.Fprintln(w, r.describeUndo())
 	}
-	fmt.Fprintf(w, "nothing was changed; to restore exactly this, run:\n  %s\n", r.result.Command)
+	fmt.Fprintf(w, "nothing was changed; to restore exactly this, run:\n  %s\n", r.Result.Command)
 }
 
-func (r *keyRestore) mayGoOn(g *keyGroup) bool {
-	return r.namesRemoval() && g.Target.Later == 0 && recovery.Continues(g.Target.Mistake.Last, r.now())
+func (r *Run) mayGoOn(g *Group) bool {
+	return r.namesRemoval() && g.Target.Later == 0 && recovery.Continues(g.Target.Mistake.Last, r.o.Now())
 }
 
-func rollbackIsFaster(g *keyGroup) bool {
+func rollbackIsFaster(g *Group) bool {
 	const keyCost = 256 // the bytes that take as long to write as one more key
 	work := g.Bytes + keyCost*int64(g.Restored+g.Replaced)
 	return g.Target.Undo.Archived && work >= rollbackIsFasterFrom
 }
 
 // describeUndo says how and until when the replacement of keys can be undone.
-func (r *keyRestore) describeUndo() string {
+func (r *Run) describeUndo() string {
 	lines := []string{"to undo --replace, restore from the start of the run; narrow --keys to the " +
 		"replaced keys, or the others go back too"}
-	for _, g := range r.result.Groups {
+	for _, g := range r.Result.Groups {
 		span, limit := g.Target.Undo, ""
 		if !r.canUndo(g) {
 			lines = append(lines, fmt.Sprintf("it is NOT POSSIBLE in group %s, whose log does not reach back to "+

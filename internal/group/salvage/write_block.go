@@ -1,0 +1,113 @@
+package salvage
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"repld/internal/group/restore/rules"
+	"repld/internal/kv"
+	"repld/internal/operate/admin"
+	"repld/internal/operate/cmdline"
+	"repld/internal/redis/backend"
+	"repld/wal"
+)
+
+// WriteBlock refuses the writes of clients between a rollback and its salvage; see [rules.Awaited].
+// The methods that take a record are called under the sequencer's lock.
+type WriteBlock struct {
+	Cluster, Group string
+	// Restore is the last one of the group, if this node has taken part in it. Each such node can
+	// store its ranges, so they survive the loss of the first active.
+	Restore admin.Branch
+
+	isLifted bool // in this epoch, so that a write need not read the setting
+}
+
+// read returns what the group awaits, and whether the state lacks some of that.
+func (b *WriteBlock) read(state kv.Settings) (_ rules.Awaited, isNew bool, _ error) {
+	value, _, readErr := state.Setting(rules.AwaitedSetting)
+	stored, err := rules.DecodeAwaited(value)
+	awaited := stored.With(b.Cluster, b.Restore)
+	return awaited, awaited.History != "" && awaited.History != stored.History, cmp.Or(readErr, err)
+}
+
+// BeginEpoch stores the ranges of a new restore, in a record that precedes those of clients.
+func (b *WriteBlock) BeginEpoch(t *kv.Txn) error {
+	awaited, isNew, err := b.read(t)
+	b.isLifted = err == nil && len(awaited.Ranges) == 0
+	if err != nil || !isNew {
+		return err
+	}
+	return t.StoreSetting(rules.AwaitedSetting, awaited.Encode())
+}
+
+// Check refuses a client's record that changes data while a salvage is awaited. Clients do not
+// retry the code MISCONF by themselves, and do not take it for a failover.
+func (b *WriteBlock) Check(t *kv.Txn) error {
+	if b.isLifted || t.IsSalvage() || !t.ChangesData() {
+		return nil
+	}
+	why, err := b.Describe(t)
+	if b.isLifted = err == nil && why == ""; err != nil || b.isLifted {
+		return err
+	}
+	return backend.Errorf("MISCONF", "Nothing was written: %s", why)
+}
+
+// Describe says why writes are refused and what ends that, or returns "".
+func (b *WriteBlock) Describe(state kv.Settings) (string, error) {
+	awaited, _, err := b.read(state)
+	if err != nil || len(awaited.Ranges) == 0 {
+		return "", err
+	}
+	r := awaited.Ranges[0]
+	command := func(verb string) cmdline.Line {
+		return cmdline.Line{"replctl", "salvage", verb, b.Group + "/" + r.Name}
+	}
+	apply, how := command("apply"), "to reapply them, add --except for the mistake to"
+	if r.Except != "" {
+		apply, how = apply.With("--except", r.Except), "to reapply them, run"
+	}
+	return fmt.Sprintf("a restore has undone writes, and new ones are refused until those are salvaged; "+
+		"%s `%s`; to give them up, run `%s`", how, apply, command("give-up")), nil
+}
+
+// lift ends the wait for the range that has one of the names, and reports whether there was one.
+func (b *WriteBlock) lift(t *kv.Txn, names ...string) (bool, error) {
+	awaited, _, err := b.read(t)
+	before := len(awaited.Ranges)
+	for _, name := range names {
+		awaited = awaited.Without(name)
+	}
+	if err != nil || len(awaited.Ranges) == before {
+		return false, err
+	}
+	t.CountAsDeletion() // so that a full disk cannot prevent it
+	return true, t.StoreSetting(rules.AwaitedSetting, awaited.Encode())
+}
+
+// endWait lifts the block of the range if the job has dealt with all of its keys, and adds to the
+// result whether clients can write.
+func (s *job) endWait(ctx context.Context) error {
+	isWhole := s.req.GiveUp || (s.req.Apply && s.req.Keys == "*" && s.req.Resolve == "")
+	_, err := s.runTxn(ctx, func(t *kv.Txn) (err error) {
+		if isWhole {
+			s.result.WasAwaited, err = s.o.Block.lift(t, s.req.Name, wal.DivergedName(s.suffix.from, s.suffix.to))
+		}
+		if err == nil {
+			s.result.WritesRefused, err = s.o.Block.Describe(t)
+		}
+		return err
+	})
+	return err
+}
+
+// giveUp needs neither the records nor the archive, so it works when a salvage does not.
+func (s *job) giveUp(ctx context.Context) error {
+	err := s.endWait(ctx)
+	if err == nil && !s.result.WasAwaited && s.result.WritesRefused != "" {
+		return admin.UsageErrorf("the group does not wait for %s: %s", s.req.Name, s.result.WritesRefused)
+	}
+	return err
+}

@@ -1,0 +1,91 @@
+package kv
+
+import (
+	"slices"
+
+	"repld/internal/kv/layout"
+)
+
+// SetTaking says whether a client receives what is removed from now on, as with a pop. Any other
+// removal is a deletion, which restore --keys undoes or reports (R37).
+func (t *Txn) SetTaking(taking bool) { t.taking = taking }
+
+// MarkCut notes that a key which the record has just written or deleted has lost elements.
+func (t *Txn) MarkCut(key []byte) { t.markRemoval(t.metaRow(key), layout.LostElements) }
+
+// MarkReplaced notes that a key which the record has just written has lost its former value, if it
+// had one.
+func (t *Txn) MarkReplaced(key []byte) {
+	if c := t.changeOf(t.metaRow(key)); c != nil {
+		c.loss |= layout.LostValue
+		t.formatV2 = true
+	}
+}
+
+func (t *Txn) markRemoval(row []byte, loss layout.Loss) {
+	if t.taking {
+		loss = layout.LostToClient
+	}
+	if c := t.changeOf(row); c != nil {
+		c.loss |= loss
+	}
+}
+
+// changeOf returns the record's change of a meta row, or nil.
+func (t *Txn) changeOf(row []byte) *change {
+	if n := len(t.changes); n > 0 && string(t.changes[n-1].row) == string(row) {
+		return &t.changes[n-1]
+	}
+	if i, ok := t.findChange(row, t.q.metaCache.Hash(row)); ok {
+		return &t.changes[i]
+	}
+	return nil
+}
+
+// loggedLoss returns what the key has lost of the value that it had before the record. If
+// dropsMoved is set, what was taken from it may have been deleted under another name.
+func (c *change) loggedLoss(dropsMoved bool) layout.Loss {
+	switch {
+	case c.created:
+		return 0
+	case c.loss != layout.LostToClient:
+		return c.loss
+	case dropsMoved:
+		return layout.LostToClient | layout.LostElements
+	}
+	return 0
+}
+
+// dropsMoved reports whether the record moves data and deletes a key that it has created, as
+// RENAME and UNLINK in one transaction do.
+func (t *Txn) dropsMoved() bool {
+	isSource := func(note []byte) bool { return note[0] == layout.NoteSource }
+	isDropped := func(c change) bool { return c.created && c.deleted && c.loss != layout.LostToClient }
+	return slices.ContainsFunc(t.origins, isSource) && slices.ContainsFunc(t.changes, isDropped)
+}
+
+// appendLossNotes appends the [layout.NoteLoss] of the record. It names keys only if they differ,
+// so most records grow by three or four bytes.
+func (t *Txn) appendLossNotes(notes [][]byte) [][]byte {
+	if len(t.changes) == 0 || t.conversion {
+		return notes
+	}
+	dropsMoved := t.dropsMoved()
+	first := t.changes[0].loggedLoss(dropsMoved)
+	needed, same := first != 0, true
+	for i := range t.changes {
+		c := &t.changes[i]
+		needed = needed || c.deleted || !c.entry.Type.IsString()
+		same = same && c.loggedLoss(dropsMoved) == first
+	}
+	if same && needed {
+		return append(notes, first.Note())
+	}
+	for i := 0; i < len(t.changes) && !same; i++ {
+		if loss := t.changes[i].loggedLoss(dropsMoved); loss != 0 {
+			s, key := layout.SplitKeyRow(t.changes[i].row)
+			notes = append(notes, loss.NoteFor(t.mapping.Database(s), key))
+		}
+	}
+	return notes
+}
