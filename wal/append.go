@@ -223,6 +223,9 @@ func (l *Log) rotate() error {
 	if err := beginSegment(f, segmentHead{Identity: l.o.Identity, Seq: seq, Prev: end, Created: s.created}); err != nil {
 		return fmt.Errorf("segment %s: %w", path, err)
 	}
+	if err := l.dir.markNewest(seq); err != nil {
+		return err
+	}
 	s.plain = true
 	l.app.seg = s
 	l.stats.rotations.Add(1)

@@ -10,6 +10,7 @@ type tailEvidence struct {
 	Later        *validFrameAfter // a valid frame further on, if any
 	KnownDurable LSN              // highest LSN that other sources prove durable
 	Mark         *Position        // clean-shutdown marker, if any
+	Lost         string           // see findLostSegment
 }
 
 // tailAction is what recovery does with the tail.
@@ -43,6 +44,11 @@ func decideTail(t tailEvidence) tailVerdict {
 	if t.Later != nil && !t.Later.SameWrite {
 		return tailVerdict{Action: actionRefuse, Proof: fmt.Sprintf("a valid frame of LSN %d to %d follows in %s at offset %d, so this is not a torn write",
 			t.Later.First, t.Later.Last, t.Later.File, t.Later.Offset)}
+	}
+	// Release 0.9.0 truncates a log without updating the marker, so its clean shutdown counts more.
+	if t.Lost != "" && (t.Mark == nil || *t.Mark != t.Good) {
+		return tailVerdict{Action: actionRefuse, Proof: fmt.Sprintf("the log continued in %s, which is missing or empty: "+
+			"put it back, or, to give up its writes, move away the file %s beside it", t.Lost, newestFile)}
 	}
 	switch {
 	case t.Found == foundZero && t.Later == nil:

@@ -79,6 +79,7 @@
 //	clean                       clean-shutdown marker: the log ends at this position
 //	intent                      a truncation or reset is in progress; recovery redoes it
 //	doubt                       a truncated tail may have contained durable records
+//	newest                      the last segment that has been begun; optional
 //	epochs                      epoch boundaries in the trimmed part of the log
 //	epochs-full                 epoch boundaries up to the last full segment; optional
 //	*.tmp                       incomplete file
@@ -98,7 +99,8 @@
 //  5. A valid frame further on that has a higher LSN and belongs to another write proves
 //     corruption, and Open fails. Frames with lower LSNs are stale data in a recycled segment and
 //     are ignored. Frames of the same write prove nothing.
-//  6. Open also fails if the log ends before the clean-shutdown marker or KnownDurable.
+//  6. Open also fails if the log ends before the clean-shutdown marker or KnownDurable, or if the
+//     newest segment is missing.
 //  7. Otherwise the invalid tail is truncated. It may have been acknowledged, unless it is provably
 //     a torn write (one of its sectors is still zero, or its terminator is missing). Without such
 //     proof Recovery.Doubt is set, and persists until SettleDoubt is called.

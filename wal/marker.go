@@ -23,6 +23,7 @@ const (
 	doubtFile   = "doubt"  // Cut: a truncated tail may have been durable
 	epochsFile  = "epochs" // Epochs: the history up to the log's current or an earlier start
 
+	newestFile     = "newest" // newestMarker
 	fullEpochsFile = "epochs-full"
 	maxMarkerBytes = 512 << 10
 )
@@ -46,13 +47,17 @@ const (
 	intentReset = "reset"
 )
 
+func encodeMarker(v any) ([]byte, error) {
+	body, err := json.Marshal(v)
+	return fmt.Appendf(nil, "%s%016x\n%s\n", markerMagic, xxhash.Sum64(body), body), err
+}
+
 // writeMarker durably writes a marker file and its directory entry.
 func (d *directory) writeMarker(name string, v any) error {
-	body, err := json.Marshal(v)
+	b, err := encodeMarker(v)
 	if err != nil {
 		return fmt.Errorf("encode marker file %s: %w", name, err)
 	}
-	b := fmt.Appendf(nil, "%s%016x\n%s\n", markerMagic, xxhash.Sum64(body), body)
 	tmp := d.join(name + tmpSuffix)
 	if err := durable.WriteFile(d.fs, tmp, b); err != nil {
 		return err

@@ -129,7 +129,12 @@ func (r *recoverer) initIfEmpty(files []segmentFile) (bool, error) {
 			return false, err
 		}
 	}
-	if v := decideTail(tailEvidence{Found: foundZero, KnownDurable: r.o.KnownDurable, Mark: r.mark}); v.Action == actionRefuse {
+	lost, err := findLostSegment(r.o.FS, r.o.Dir, 0)
+	if err != nil {
+		return false, err
+	}
+	t := tailEvidence{Found: foundZero, KnownDurable: r.o.KnownDurable, Mark: r.mark, Lost: lost}
+	if v := decideTail(t); v.Action == actionRefuse {
 		return false, &CorruptError{File: r.dir.join(segmentName(1)), Expected: "segments", Found: "an empty log", Proof: v.Proof, Advice: adviseRepair}
 	}
 	s, err := makeSegment(r.dir, r.o, 1, Position{})
@@ -258,5 +263,6 @@ func (r *recoverer) finish() error {
 	if doubt && r.rec.Cut == nil {
 		r.rec.Cut = &old
 	}
+	r.markRecovered()
 	return r.dir.removeMarker(cleanFile)
 }

@@ -32,6 +32,9 @@ func (r *recoverer) recoverLastSegment(s segmentFile, trailing []segmentFile) er
 	if t.Later, err = r.searchPastEnd(s, w, st, trailing); err != nil {
 		return err
 	}
+	if t.Lost, err = findLostSegment(r.o.FS, r.o.Dir, s.seq); err != nil {
+		return err
+	}
 	for _, b := range trailing {
 		if b.state == headBad {
 			t.Found, t.NeverWhole = foundBad, false

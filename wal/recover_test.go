@@ -22,7 +22,7 @@ import (
 //	flip|zero|stale segment=S frame=F from=A to=B
 //	                                change bytes A to B-1 of frame F, counted from 0;
 //	                                frame=end means after the last frame
-//	shorten segment=S bytes=N | remove segment=S | swap a=S b=S
+//	shorten segment=S bytes=N | remove segment=S|name=NAME | swap a=S b=S
 //	foreign segment=S | file name=NAME
 //	open [known=LSN]                recover and print the result
 //	settle                          call Log.SettleDoubt
@@ -225,6 +225,10 @@ func (p *scriptRunner) damage(d *datadriven.TestData) string {
 	case "shorten":
 		writeRaw(p.t, p.fs, seg, readRaw(p.t, p.fs, seg)[:intArg(d, "bytes", 0)])
 	case "remove":
+		var name string
+		if d.MaybeScanArgs(p.t, "name", &name) {
+			seg = "wal/" + name
+		}
 		if err := p.fs.Remove(seg); err != nil {
 			return err.Error() + "\n"
 		}

@@ -75,6 +75,9 @@ func walkTo(path string, w *frameWalker, to Position) error {
 // order does not matter, because the intent marker exists throughout. The removed files are not
 // recycled, because the log will reuse the LSNs of their frames.
 func truncateFiles(d *directory, f vfs.File, seq uint64, from, to int64) error {
+	if err := d.markNewest(seq); err != nil {
+		return err
+	}
 	l, err := listDir(d.fs, d.path)
 	if err != nil {
 		return err
@@ -119,5 +122,9 @@ func redoReset(d *directory, o Options, note intentMarker) (*segment, error) {
 	if err := d.sync(); err != nil {
 		return nil, err
 	}
-	return makeSegment(d, o, note.Seq, note.To)
+	s, err := makeSegment(d, o, note.Seq, note.To)
+	if err != nil {
+		return nil, err
+	}
+	return s, d.markNewest(note.Seq)
 }

@@ -156,6 +156,9 @@ func (v *verifier) checkSegmentEnd(w *frameWalker, s segmentFile, st peekedFrame
 	if t.Later, err = r.searchPastEnd(s, w, st, files[int(s.seq-files[0].seq)+1:]); err != nil {
 		return nil, err
 	}
+	if t.Lost, err = findLostSegment(v.fs, v.dir, s.seq); err != nil {
+		return nil, err
+	}
 	switch d := decideTail(t); {
 	case d.Action == actionRefuse:
 		return corruptFrameError(s.path, w, st, d.Proof), nil

@@ -131,7 +131,7 @@ var Entries = []Entry{
 	{OfGroup, Token, Directory, Refused, MovedAside, NoValues,
 		"The files of the token store; `raft` has the token log"},
 	{OfGroup, Log, Directory, Repaired, Rebuilt, Erased,
-		"Segments, and the files `clean`, `intent`, `doubt`, `epochs` and `epochs-full`"},
+		"Segments, and the files `clean`, `intent`, `doubt`, `newest`, `epochs` and `epochs-full`"},
 	{OfGroup, State, Directory, Repaired, Rebuilt, Erased,
 		"The Pebble database; it has a file `WRONG` once `verify` has found it wrong"},
 	{OfGroup, NewState, Directory, Repaired, MovedAside, InUse,
