@@ -9,7 +9,7 @@ import (
 )
 
 func (t *replyBuilder) persistence() {
-	status := saves.Status{LastSave: t.now, AppendOnly: true} // each write is on disk at once
+	status := saves.Status{LastSave: t.Started, AppendOnly: true} // each write is on disk at once
 	if t.Saves != nil {
 		status = t.Saves.Status()
 	}

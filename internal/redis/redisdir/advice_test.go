@@ -227,3 +227,27 @@ func TestAdviceLoadsSnapshotOnceUnwantedPartsAreGone(t *testing.T) {
 	f.must(os.RemoveAll(f.join("aofs")))
 	f.followAdvice(5, "is missing or empty", "dump")
 }
+
+func TestStartWithoutDeletedFileAsksWhetherToKeepOrErase(t *testing.T) {
+	for _, deleted := range []string{"dump", "aofs"} {
+		f := newFixture(t)
+		f.AppendOnly = deleted == "aofs"
+		f.must(f.serve(5).Save(both, export("saved", 5)))
+		f.must(os.RemoveAll(f.join(deleted)))
+		erased := f.copy()
+		_, err := erased.Pending()
+		erased.runAdvice(err, "To erase them, run: ")
+		if kept, err := erased.HasData(); kept || err != nil {
+			t.Errorf("without %s, the data remains: %v", deleted, err)
+		}
+		erased.serve(0)
+
+		if _, err = f.Pending(); f.AppendOnly {
+			f.requireError(err, "or move dump and repld/redis-files out of")
+			f.must(errors.Join(os.Remove(f.join("dump")), os.Remove(f.recordPath())))
+		} else {
+			f.runAdvice(err, "put the file back, or run: ")
+		}
+		f.must(f.serve(5).Save(both, export("saved", 5)))
+	}
+}

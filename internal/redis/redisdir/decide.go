@@ -14,6 +14,7 @@ type facts struct {
 	hasData      bool // the node's data directory is not empty
 	marked       bool // an import or a save has once been made here
 	recorded     bool // the data directory has a readable record
+	deleted      bool // that record has what Redis would load, but the directory does not
 	changed      bool // a file differs from that record
 	grown        bool // instead, the AOF is its recorded content and more, within a recorded append
 	ownTail      bool // if so, the rest is that append before its commit
@@ -66,6 +67,7 @@ const (
 	refuseReplicatedRequest
 	refuseStrayBase
 	refuseStaleIncr
+	refuseDeleted
 )
 
 // decide is the rule of every start. It is asked again before an import commits, and once the node
@@ -119,6 +121,8 @@ func decideWithData(f facts) verdict {
 		return refuseMixedWithSave
 	case f.mixed:
 		return refuseMixed
+	case f.deleted && !f.changed: // Redis would start empty, so the keys may be meant to be gone
+		return refuseDeleted
 	case !f.anyFile, f.onlyEmpty && !f.recorded:
 		return serve
 	case !f.recorded:

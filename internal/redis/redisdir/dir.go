@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"repld/internal/base/datadir"
 )
 
 // Dir is the working directory of a Redis, with the directives that name its files.
@@ -90,6 +92,10 @@ func (d Dir) moveAwayWith(strays []string) string {
 		present = append(present, d.AOFName, d.AOFDirName)
 	}
 	present = slices.DeleteFunc(present, d.isAbsent)
+	// Without its files, the record would refuse the next start.
+	if record := filepath.Join(filepath.Base(d.Data()), datadir.RedisFiles); !d.isAbsent(record) {
+		present = append(present, record)
+	}
 	return fmt.Sprintf("move %s out of %s", strings.Join(present, " and "), d.Path)
 }
 

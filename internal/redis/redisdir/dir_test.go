@@ -97,6 +97,9 @@ func TestImportsWhatRedisWouldLoad(t *testing.T) {
 			if strings.Contains(x.files, " ") {
 				f.start("but " + manifest + " was imported")
 				f.must(errors.Join(os.Remove(f.join("dump")), os.RemoveAll(f.join("aofs"))))
+				f.start("was deleted")
+				f.write("repld/identity", "")
+				f.must(os.Remove(f.recordPath()))
 			}
 			f.start("starts")
 		}
@@ -114,7 +117,7 @@ func TestChangeAfterImportIsRefused(t *testing.T) {
 	f.write("dump", "new")
 	f.start("has changed since")
 	f.write("repld/"+datadir.RedisFiles, "damaged")
-	f.start("move dump out of")
+	f.start("move dump and repld/redis-files out of")
 	f.must(os.Remove(f.join("dump")))
 	f.start("starts")
 }

@@ -96,7 +96,6 @@ func (d Dir) Open(n Node) (*Files, error) {
 	f := &Files{d: d, minFree: n.MinFree, freeBytes: freeBytes, afterStep: func() {}}
 	s.inodesDiffer = true // each start advances the serial
 	f.recovered = n.End > 0
-	d.warnOfDeletion(s, n.Logger)
 	d.removeTemps()
 	// A full disk must not keep the node down.
 	err = errors.Join(d.writeInstance(), f.acceptAtStart(s, n.Logger))
@@ -109,23 +108,6 @@ func (d Dir) Open(n Node) (*Files, error) {
 		f.resumeAOF()
 	}
 	return f, nil
-}
-
-// warnOfDeletion tells an operator that the usual way to reset Redis has had no effect.
-func (d Dir) warnOfDeletion(s survey, log *slog.Logger) {
-	names := []string{d.DumpName}
-	if d.AppendOnly {
-		names = append(names, d.manifest(), d.AOFName)
-	}
-	for _, name := range names {
-		// An unfinished save records its files before they exist, but deletes none of these.
-		if _, recorded := find(s.record.Files, name); recorded && d.isAbsent(name) &&
-			d.isAbsent(tempName(name)) {
-			log.Warn("a file of Redis was deleted, but the node keeps all keys in its own "+
-				"directory; to delete them, run redis-cli FLUSHALL", "file", d.join(name), "data", d.Data())
-			return
-		}
-	}
 }
 
 // acceptAtStart also cleans up after a crash or a bad disk.

@@ -90,7 +90,7 @@ func TestAOFOfAnotherRedisIsLeftAlone(t *testing.T) {
 	f.AOFName = "unused"
 	f.serve(5)
 	f.write("dump", "new")
-	f.start("move dump out of")
+	f.start("move dump and repld/redis-files out of")
 }
 
 func TestInstanceWithoutAOFLeavesThatOfOthers(t *testing.T) {

@@ -66,6 +66,8 @@ func (w world) violation() string {
 		return "restored parts are ignored"
 	case w.loadsUnannounced():
 		return "the advice ends with older data than the node has, and does not say so"
+	case v == serve && w.lacksRecorded():
+		return "the node serves keys whose file was deleted"
 	case v == serve && w.mixed:
 		return "a restored volume is ignored"
 	case v == refuseMixedWithSave && !w.ofCopy:

@@ -64,6 +64,8 @@ func (d Dir) judge(s survey) (source string, err error) {
 			"may include a mistake. To continue with the data of repld, remove %s, and %s.\n%s",
 			d.join(s.listed[0]), s.listed[len(s.listed)-1], d.join(s.requests[0]), d.MoveAway(),
 			d.loadAdvice(s))
+	case refuseDeleted:
+		err = d.deletedError(s)
 	case refuseRequest:
 		err = d.requestError(s)
 	case refuseReplicatedRequest:
@@ -93,6 +95,25 @@ func (d Dir) judge(s survey) (source string, err error) {
 			d.join(s.selectedName), d.join(s.otherName), otherFlag)
 	}
 	return source, err
+}
+
+// deletedError names the steps for both reasons to delete a file: to erase the keys, or any other.
+func (d Dir) deletedError(s survey) error {
+	keep := "put the file back, or run: rm " + shellWord(d.recordPath())
+	if s.anyFile {
+		keep = "put the file back, or " + d.MoveAway()
+	}
+	erase := "keep them at first, start the node, send FLUSHALL, and run replctl purge"
+	if !d.Replicated {
+		data := shellWord(d.Data())
+		words := []string{data, shellWord(d.marker()), data + originalSuffix, data + replacedInfix + "*"}
+		for _, f := range s.files {
+			words = append(words, d.shellWords(f.Name))
+		}
+		erase = "run: rm -rf " + strings.Join(words, " ")
+	}
+	return fmt.Errorf("%s was deleted, but the node still has all keys in %s.\nTo keep them, %s\n"+
+		"To erase them, %s", d.join(s.deletedName), d.Data(), keep, erase)
 }
 
 // requestError says why the requests select no file to load.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -111,16 +110,11 @@ func TestRunningNodeNoticesLossOfAOF(t *testing.T) {
 }
 
 func TestDeletedFileDoesNotResetSilently(t *testing.T) {
-	for _, name := range []string{"dump", "aofs", "nothing"} {
+	// With appendonly yes, Redis does not load the snapshot.
+	for name, want := range map[string]string{"dump": "starts", "aofs": "was deleted", manifest: "was deleted"} {
 		f, _ := withBase(t)
 		f.must(os.RemoveAll(f.join(name)))
-		for _, warns := range []bool{name != "nothing", false} {
-			var log strings.Builder
-			_, err := f.Open(Node{End: 5, Logger: slog.New(slog.NewTextHandler(&log, nil))})
-			if f.must(err); strings.Contains(log.String(), "FLUSHALL") != warns {
-				t.Errorf("without %s, the log has %q", name, &log)
-			}
-		}
+		f.start(want)
 	}
 }
 

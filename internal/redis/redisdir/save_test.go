@@ -266,11 +266,12 @@ func TestSaveKeepsForeignFile(t *testing.T) {
 		f.write("dump", "foreign")
 		return 5, nil
 	})
-	f.requireError(err, "move dump out of")
-	f.requireError(files.Check(nil), "move dump out of")
+	f.requireError(err, "move dump and repld/redis-files out of")
+	f.requireError(files.Check(nil), "move dump and repld/redis-files out of")
 	f.requireText("dump", "foreign")
-	f.must(os.Remove(f.join("dump")))
+	f.must(errors.Join(os.Remove(f.join("dump")), os.Remove(f.recordPath())))
 	f.must(files.Save(both, export("saved", 5)))
+	f.serve(5)
 }
 
 func TestExportIntoDirectoryIsAdopted(t *testing.T) {
@@ -330,6 +331,6 @@ func TestFailuresKeepTheData(t *testing.T) {
 	f.write("dump.load", "")
 	err := f.Prepare(loader(func(source string) { f.must(os.Remove(source)) }))
 	f.requireError(err, "remove "+f.join("dump.load"))
-	f.must(os.Remove(f.join("dump.load")))
+	f.must(errors.Join(os.Remove(f.join("dump.load")), os.Remove(f.recordPath())))
 	f.serve(5)
 }

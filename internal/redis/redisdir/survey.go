@@ -28,11 +28,12 @@ type survey struct {
 	layers                  layers
 	grownFrom               file // the entry of facts.grown
 
-	listed     []string // see [Dir.readListed]
-	manifest   string
-	relisted   bool     // see [Dir.excuseManifest]
-	strayNames []string // of facts.strayBase
-	keepsIncr  bool     // facts.staleIncr, whether or not there is a request
+	listed      []string // see [Dir.readListed]
+	manifest    string
+	relisted    bool     // see [Dir.excuseManifest]
+	strayNames  []string // of facts.strayBase
+	deletedName string   // of facts.deleted
+	keepsIncr   bool     // facts.staleIncr, whether or not there is a request
 
 	changedNames   []string // their content is not in the record
 	rewrittenNames []string // they have the recorded content in another file
@@ -72,6 +73,8 @@ func (d Dir) survey() (s survey, err error) {
 		s.record.Source = d.DumpName
 	}
 	s.importedElse = s.record.Source != "" && s.record.Source != s.selectedName
+	s.deletedName = d.findDeleted(s)
+	s.deleted = s.deletedName != ""
 	err = d.compare(&s)
 	s.damaged = d.isDamaged(s)
 	s.changed = len(s.changedNames) > 0 && !s.damaged
@@ -89,6 +92,22 @@ func (d Dir) survey() (s survey, err error) {
 	s.dumpDiffers = slices.Contains(differing, d.DumpName)
 	s.aofDiffers = slices.ContainsFunc(differing, d.isOfAOF)
 	return s, err
+}
+
+// findDeleted returns a recorded file without which Redis would start empty, or "".
+func (d Dir) findDeleted(s survey) string {
+	if s.selected {
+		return ""
+	}
+	for _, f := range s.record.Files {
+		isLoaded := f.Name == d.DumpName || f.Name == d.manifest() || f.Name == d.AOFName
+		matters := d.isOfAOF(f.Name) == d.AppendOnly || !s.anyFile
+		// An unfinished save records its files before they exist, but deletes none of these.
+		if isLoaded && matters && d.isAbsent(f.Name) && d.isAbsent(tempName(f.Name)) {
+			return f.Name
+		}
+	}
+	return ""
 }
 
 func (d Dir) isOfAOF(name string) bool { return name != d.DumpName }

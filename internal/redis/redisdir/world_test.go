@@ -94,6 +94,12 @@ func (w world) differs(file int) bool {
 	return w.data && w.files[file] != absent && (!w.recorded || !w.isOwn(file))
 }
 
+// lacksRecorded reports whether Redis would start empty because a file has been deleted.
+func (w world) lacksRecorded() bool {
+	lacksAll := w.files == [2]content{} && w.record != [2]content{}
+	return w.recorded && (lacksAll || (w.files[w.selected] == absent && w.record[w.selected] != absent))
+}
+
 func (w world) decide() verdict { return decide(w.facts()) }
 
 func (w world) facts() facts {
@@ -111,6 +117,7 @@ func (w world) facts() facts {
 		newerAOF:   w.selected == snapshotFile && hasDump && other != absent && w.aofIsNewer,
 		hidesKeys:  own == noKeys && other > noKeys,
 		replicated: w.replicated, hasData: w.data, marked: w.marked, recorded: w.recorded,
+		deleted:      w.lacksRecorded(),
 		importedElse: w.source == 1-w.selected,
 		changed:      changed || (foreignTail && !w.saving),
 		grown:        (w.hasTail() && w.tail == uncommitted) || (foreignTail && w.saving),
@@ -344,7 +351,7 @@ func (w *world) giveUpData() {
 	w.marked, w.owesWrites = false, false
 }
 
-func (w *world) moveFilesAway()    { w.files = [2]content{} }
+func (w *world) moveFilesAway()    { w.files, w.record, w.recorded = [2]content{}, [2]content{}, false }
 func (w *world) moveOtherAway()    { w.files[1-w.selected] = absent }
 func (w *world) selectOther()      { w.selected = 1 - w.selected }
 func (w *world) toggleReplicated() { w.replicated = !w.replicated }
@@ -397,6 +404,7 @@ var remedies = map[verdict][]event{
 	importRequested:     {(*world).start},
 	refusePutBack:       {(*world).moveFilesAway, (*world).loadIfAlone},
 	refuseBehind:        {(*world).moveFilesAway, (*world).loadIfAlone},
+	refuseDeleted:       {(*world).moveFilesAway, (*world).useEmptyDirectory},
 	refuseRenamed:       {(*world).request},
 	refuseRequest:       {(*world).withdraw},
 	refuseStaleIncr:     {(*world).withdrawAndMoveAway, (*world).emptyIncr},

@@ -1,8 +1,6 @@
 package server
 
 import (
-	"time"
-
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/params"
@@ -18,7 +16,7 @@ func saveCommands() []*commands.Command {
 			Name: "save", Arity: 1, Flags: flags | commands.NoMulti | commands.Blocking,
 			Since: "1.0.0", Do: withSession(cmdSave),
 			Doc: "In place of Redis, writes dump.rdb without stopping other clients. Otherwise " +
-				"replies OK, because every acknowledged write is already on disk.",
+				"fails; use replctl backup.",
 		},
 		{
 			Name: "bgsave", Arity: -1, Flags: flags, Since: "1.0.0", Do: withSession(cmdBgSave),
@@ -33,16 +31,23 @@ func saveCommands() []*commands.Command {
 			Name: "lastsave", Arity: 1, Since: "1.0.0", Do: withSession(cmdLastSave),
 			Flags:         commands.Loading | commands.Stale | commands.Fast | commands.Unbatched,
 			ACLCategories: "@admin @dangerous", Tips: "nondeterministic_output",
-			Doc: "In place of Redis, returns the time of the last save. Otherwise the current time.",
+			Doc: "In place of Redis, returns the time of the last save. Otherwise that of the start.",
 		},
 	})
 }
 
+// noSaves refuses a save on a node without [Options.Saves]. After OK, a backup job would copy the
+// file that Redis has left (R33).
+const noSaves = "ERR this node writes no dump.rdb or AOF, and each acknowledged write is on " +
+	"disk: for a backup, run replctl backup create, or replctl export FILE"
+
 func cmdSave(c *call) error {
-	if saver := c.s.srv.opts.Saves; saver != nil {
-		if err := saver.Save(c.s.end.Context()); err != nil {
-			return c.Fail("ERR the save has failed: " + commands.SingleLine(err.Error()))
-		}
+	saver := c.s.srv.opts.Saves
+	if saver == nil {
+		return c.Fail(noSaves)
+	}
+	if err := saver.Save(c.s.end.Context()); err != nil {
+		return c.Fail("ERR the save has failed: " + commands.SingleLine(err.Error()))
 	}
 	c.W.OK()
 	return nil
@@ -52,13 +57,19 @@ func cmdBgSave(c *call) error {
 	if len(c.Args) > 2 || (len(c.Args) == 2 && !c.ArgIs(1, "schedule")) {
 		return c.Fail(commands.SyntaxError)
 	}
+	if c.s.srv.opts.Saves == nil {
+		return c.Fail(noSaves)
+	}
 	c.startSave()
 	c.W.Simple("Background saving started")
 	return nil
 }
 
 func cmdBgRewriteAOF(c *call) error {
-	if saver := c.s.srv.opts.Saves; saver != nil && !saver.Status().AppendOnly {
+	switch saver := c.s.srv.opts.Saves; {
+	case saver == nil:
+		return c.Fail(noSaves)
+	case !saver.Status().AppendOnly:
 		return c.Fail("ERR this node writes no AOF: use BGSAVE, or start it with --appendonly yes")
 	}
 	c.startSave()
@@ -69,19 +80,17 @@ func cmdBgRewriteAOF(c *call) error {
 // startSave requests a save. That of a transaction has to wait for the commit.
 func (c *call) startSave() {
 	srv := c.s.srv
-	switch {
-	case srv.opts.Saves == nil:
-	case c.Txn == nil:
+	if c.Txn == nil {
 		srv.opts.Saves.Start()
-	default:
-		go srv.opts.Backend.Submit(backend.WithoutEffects(srv.ctx),
-			func(backend.Sequence) error { return nil },
-			func(wal.LSN, error) { srv.opts.Saves.Start() })
+		return
 	}
+	go srv.opts.Backend.Submit(backend.WithoutEffects(srv.ctx),
+		func(backend.Sequence) error { return nil },
+		func(wal.LSN, error) { srv.opts.Saves.Start() })
 }
 
 func cmdLastSave(c *call) error {
-	last := time.Now()
+	last := c.s.srv.started // as in a Redis that has never saved
 	if saver := c.s.srv.opts.Saves; saver != nil {
 		last = saver.Status().LastSave
 	}

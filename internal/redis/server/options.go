@@ -134,7 +134,7 @@ type Options struct {
 	// OnShutdown is called, on its own goroutine, for the command SHUTDOWN. nil refuses the
 	// command. With Saves, [Server.AnswerShutdown] must follow.
 	OnShutdown func()
-	// Saves writes the files of Redis. If it is nil, SAVE and BGSAVE have nothing to do.
+	// Saves writes the files of Redis. If it is nil, SAVE and BGSAVE fail.
 	Saves *saves.Saver
 	// Directives are further read-only parameters of CONFIG GET.
 	Directives map[string]string

@@ -3,27 +3,25 @@
 package server
 
 import (
-	"strconv"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 )
 
-// A script that asks Redis to save and waits for completion also finishes against this server.
-func TestSave(t *testing.T) {
-	_, path := startServer(t, Options{Backend: newFake(t)})
+// A backup job that was written for Redis must not take an old file for a new one (R33).
+func TestSaveFailsWhereItWritesNoFile(t *testing.T) {
+	s, path := startServer(t, Options{Backend: newFake(t)})
+	s.started = s.started.Add(-time.Hour)
 	p := dial(t, path)
-	before := time.Now().Unix()
-	for command, want := range map[string]string{"SAVE": "+OK", "BGSAVE": "+Background saving started", "BGSAVE SCHEDULE": "+Background saving started", "BGSAVE now": "-ERR syntax error"} {
-		if got := p.do(command); got != want {
-			t.Errorf("%s: %s, want %s", command, got, want)
+	for _, command := range []string{"SAVE", "BGSAVE", "BGSAVE SCHEDULE", "BGREWRITEAOF"} {
+		if got := p.do(command); !strings.HasPrefix(got, "-ERR") || !strings.Contains(got, "replctl backup") {
+			t.Errorf("%s: %s", command, got)
 		}
 	}
-	expect(t, p.pipeline("BGREWRITEAOF"), "+Background append only file rewriting started")
-	if text := p.do("INFO persistence"); !strings.Contains(text, "aof_rewrite_scheduled:0") {
+	started := fmt.Sprint(":", s.started.Unix())
+	expect(t, p.pipeline("BGSAVE now", "LASTSAVE"), "-ERR syntax error", started)
+	if text := p.do("INFO persistence"); !strings.Contains(text, "rdb_last_save_time"+started) {
 		t.Error(text)
-	}
-	if at, err := strconv.ParseInt(strings.TrimPrefix(p.do("LASTSAVE"), ":"), 10, 64); err != nil || at < before {
-		t.Errorf("LASTSAVE: %d, %v; it was %d before", at, err, before)
 	}
 }
