@@ -79,7 +79,9 @@ func OpenSlots(o StateFileOptions) (*StateFile, SlotsRecovery, error) {
 	s := &StateFile{path: o.FS.PathJoin(o.Dir, o.Name)}
 	if _, err := o.FS.Stat(s.path); errors.Is(err, fs.ErrNotExist) {
 		if !o.Create {
-			return nil, rec, fmt.Errorf("%s: %w: the epochs that this node has granted are unknown; wipe its data directory to re-seed it", s.path, ErrMissing)
+			return nil, rec, fmt.Errorf("%s: %w: the epochs that this node has granted are unknown; "+
+				"if a peer has the data, move the data directory away, and the node is seeded again; "+
+				"if this is the only copy, keep it, and put the file back or restore a backup", s.path, ErrMissing)
 		}
 		if err := createStateFile(o, s.path); err != nil {
 			return nil, rec, fmt.Errorf("create %s: %w", s.path, err)

@@ -184,7 +184,7 @@ func (a *Archive) check(ctx context.Context, deep bool, progress func(Progress))
 	}
 	// A restore would not use these.
 	all = slices.DeleteFunc(all, func(b Backup) bool { return notes.mayExpireNow(b.ID) || b.IsRejected() })
-	ranges := rangeCheck{Archive: a, chunks: chunks, unreadable: unreadable, problem: problem}
+	ranges := rangeCheck{Archive: a, chunks: chunks, notes: notes, unreadable: unreadable, problem: problem}
 	ranges.run(ctx, &r, all)
 	for _, m := range unread {
 		if errors.Is(m.err, ErrCold) && m.lsn > r.To.LSN {
@@ -217,8 +217,10 @@ func (a *Archive) withoutExpired(
 		}
 	}
 	if len(c.backups) > 0 {
+		// Old manual backups keep no log.
+		first := max(0, slices.IndexFunc(c.backups, func(b Backup) bool { return !b.IsManual() }))
 		c.chunks = slices.DeleteFunc(c.chunks, func(chunk Chunk) bool {
-			return chunk.precedes(c.backups) && errors.Is(unreadable[chunk.name()], ErrNotFound)
+			return chunk.precedes(c.backups[first:]) && errors.Is(unreadable[chunk.name()], ErrNotFound)
 		})
 	}
 	for _, chunk := range c.chunks {

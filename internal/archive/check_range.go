@@ -19,6 +19,7 @@ type Range struct {
 type rangeCheck struct {
 	*Archive
 	chunks     []Chunk
+	notes      Notes
 	unreadable map[string]error // by [File.Object] or by the name of a chunk
 	problem    func(error)
 	ranges     []Range // newest first
@@ -42,6 +43,7 @@ func (c *rangeCheck) run(ctx context.Context, r *CheckReport, all []Backup) {
 			c.reportBrokenLog(ctx, b, err)
 		case current == 1 && cold != nil:
 			c.problem(fmt.Errorf("the newest backup, %s: %w; %s", b.ID, cold, takeBackup))
+		case errors.Is(err, ErrGap) && b.outlivesLog(c.chunks, c.notes):
 		case err != nil && !errors.Is(err, ErrCold):
 			c.problem(fmt.Errorf("backup %s at %s: %w", b.ID, b.Position, err))
 		}

@@ -23,6 +23,8 @@ type RetentionPolicy struct {
 	Age  time.Duration // also keep backups younger than this; 0 disables
 	// Since, if set, also keeps the backups created at or after that time.
 	Since time.Time
+	// KeepManual keeps the backups that a person has taken, but not the log after them.
+	KeepManual bool
 	// FromStart keeps a log that has its first record or begins at a fork, from which the points
 	// before the oldest backup can be restored.
 	FromStart bool
@@ -97,6 +99,7 @@ type expiry struct {
 	notes         Notes
 	inherited     []string // ids of the backups with which later generations begin
 	kept, expired []Backup
+	manual        []Backup // would have expired; see [RetentionPolicy.KeepManual]
 	damaged       []unreadableManifest
 	// The intact backups satisfy the policy, so a damaged one before them may go.
 	enough  bool
@@ -271,7 +274,7 @@ func (e *expiry) removeManifests(ctx context.Context) (err error) {
 	if err := e.removeBackups(ctx); err != nil {
 		return err
 	}
-	e.out.Kept = len(e.kept)
+	e.out.Kept = len(e.kept) + len(e.manual)
 	obsolete := e.notes.abandoned
 	for _, m := range e.damaged {
 		e.out.Damaged = append(e.out.Damaged, m.name)
@@ -303,7 +306,7 @@ func (e *expiry) removeObjects(ctx context.Context) error {
 		graceAfter = e.policy.GraceAfter
 	}
 	used, gone := map[string]bool{}, map[string]bool{}
-	for _, b := range e.kept {
+	for _, b := range slices.Concat(e.kept, e.manual) {
 		for _, f := range b.Files {
 			used[f.Object] = true
 		}
@@ -352,7 +355,7 @@ func (e *expiry) removeObject(ctx context.Context, i ObjectInfo) error {
 // the grace period. The object itself stays, because earlier releases read only that.
 func (e *expiry) removeReplacedCopies(ctx context.Context) error {
 	files := map[string]File{}
-	for _, b := range e.kept {
+	for _, b := range slices.Concat(e.kept, e.manual) {
 		for _, f := range b.Files {
 			files[f.Object] = f
 		}
@@ -424,7 +427,11 @@ func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) er
 		needed := e.notes.keeps(b.ID) || slices.Contains(e.inherited, b.ID)
 		// A later backup at a lower position may be the only one of a rebuilt cluster.
 		if p.isOld(b) && len(current) >= p.Keep && !b.Created.After(current[0].Created) && !needed {
-			e.expired = append(e.expired, b)
+			if p.KeepManual && b.IsManual() {
+				e.manual = append(e.manual, b)
+			} else {
+				e.expired = append(e.expired, b)
+			}
 			continue
 		}
 		e.kept = append(e.kept, b)
@@ -449,11 +456,11 @@ func (e *expiry) partition(ctx context.Context, all []Backup, chunks []Chunk) er
 	if len(all) > 0 && len(current) == 0 {
 		return errors.New("every backup holds records that a promotion discarded: run replctl backup create")
 	}
-	if len(e.expired)+len(e.damaged) > 0 {
+	if len(e.expired)+len(e.manual)+len(e.damaged) > 0 {
 		err := e.verifyRestorable(ctx, current[0], chunks, p.Progress)
 		if newest := all[len(all)-1]; IsLasting(err) && newest.Unchecked {
 			// That backup may have replaced what is damaged or missing, but does not count yet.
-			e.kept, e.expired = all, nil
+			e.kept, e.expired, e.manual = all, nil, nil
 			e.keepLog = true
 			current[0] = newest
 			err = e.verifyRestorable(ctx, newest, chunks, p.Progress)

@@ -94,3 +94,38 @@ func TestCheckCountsCompleteLog(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
+
+func TestScheduleKeepsManualBackupWithoutItsLog(t *testing.T) {
+	a, ctx := openFolder(t, t.TempDir()), t.Context()
+	log := frames(t, wal.Position{}, 1, 8)
+	putChunks(t, a, log[:2], log[2:4], log[4:6], log[6:])
+	var all []Backup
+	for i, note := range []string{"before the release", NoteScheduled, NoteScheduled} {
+		src := source(t, log[2*i+1].Last(), note+strings.Repeat("!", i))
+		src.Position, src.Note = log[2*i+1].End(), note
+		b, err := a.CreateBackup(ctx, src, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		all = append(all, b)
+	}
+	out, err := a.Expire(ctx, RetentionPolicy{Keep: 1, Grace: -1, KeepManual: true})
+	if err != nil || !slices.Equal(out.Backups, []string{all[1].ID}) || out.Chunks != 3 {
+		t.Fatalf("the schedule has expired %+v: %v", out, err)
+	}
+	at := all[0].Position
+	if r, err := a.Check(ctx, true, nil); err != nil || !slices.Equal(r.Earlier, []Range{{at, at}}) {
+		t.Errorf("check: %+v, %v", r, err)
+	}
+	chunks, _ := a.Chunks(ctx)
+	if _, err := a.VerifiedReplayPath(ctx, chunks, at, at.LSN, 0); err != nil {
+		t.Errorf("the backup cannot be restored: %v", err)
+	}
+	if older, err := a.OlderThan(ctx, all[2].ID, 6, 0, nil); err != nil || !slices.Equal(older.Manual, []string{all[0].ID}) {
+		t.Errorf("a purge would be told %+v, %v", older, err)
+	}
+	out, err = a.Expire(ctx, RetentionPolicy{Keep: 1, Grace: -1})
+	if err != nil || !slices.Equal(out.Backups, []string{all[0].ID}) {
+		t.Errorf("an operator has expired %+v: %v", out, err)
+	}
+}

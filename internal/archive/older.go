@@ -36,6 +36,7 @@ func (a *Archive) PolicyBefore(ctx context.Context, p RetentionPolicy, id string
 type Older struct {
 	SalvageUntil time.Time // see [ExpireResult]
 	Protected    []string  // ids of backups
+	Manual       []string  // ids of the others that the schedule does not expire
 	Generations  []int     // earlier ones that have data, the oldest first
 	// Stuck says what else [Archive.PolicyBefore] would keep, or is "".
 	Stuck string
@@ -89,6 +90,8 @@ func (o *Older) addBackups(earlier []Backup, b Backup, notes Notes) {
 	for _, old := range earlier {
 		if notes.Protected[old.ID] {
 			o.Protected = append(o.Protected, old.ID)
+		} else if old.IsManual() {
+			o.Manual = append(o.Manual, old.ID)
 		}
 		if !old.Created.Before(b.Created) {
 			o.Stuck = "backup " + old.ID + ", which has an older state but a later date"

@@ -21,9 +21,10 @@ import (
 // health detects the failures that Pebble does not return as errors, and reports them with a single
 // call to OnFatal (R10, R12).
 type health struct {
-	limit   time.Duration
-	logger  *slog.Logger
-	onFatal func(error)
+	limit        time.Duration
+	logger       *slog.Logger
+	onFatal      func(error)
+	knownDamaged func() bool // may be nil
 
 	once     sync.Once
 	failed   atomic.Pointer[error]
@@ -52,7 +53,10 @@ type health struct {
 }
 
 func newHealth(o Options) *health {
-	return &health{limit: o.StallLimit, logger: o.Logger, onFatal: o.OnFatal, onNoSpace: func() {}, dead: make(chan struct{}), parked: make(chan struct{})}
+	return &health{
+		limit: o.StallLimit, logger: o.Logger, onFatal: o.OnFatal, knownDamaged: o.KnownDamaged,
+		onNoSpace: func() {}, dead: make(chan struct{}), parked: make(chan struct{}),
+	}
 }
 
 // err returns the reason for the failure, or nil if the state is healthy.
@@ -283,6 +287,9 @@ func newEventListener(h *health) *pebble.EventListener {
 }
 
 func (h *health) fileDamaged(path string, err error) {
+	if h.knownDamaged != nil && h.knownDamaged() {
+		return
+	}
 	h.fatal(fmt.Errorf("%w: file %s: %w", ErrCorrupt, path, damageError{err}))
 }
 

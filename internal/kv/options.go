@@ -61,6 +61,9 @@ type Options struct {
 	// replaced, or ErrStalled if Pebble is unresponsive. OnFatal must not block or call into the
 	// Store, except for calling Close from another goroutine.
 	OnFatal func(error)
+	// KnownDamaged says that files are damaged and cannot be replaced. A read of a damaged block
+	// then only fails, instead of calling OnFatal.
+	KnownDamaged func() bool
 	// Now returns the agreed time (R19). Without it, only an [ExpiryKeeper] moves expiry back.
 	Now func() time.Time
 	// OnMark receives a snapshot at the end of each frame that holds a wal.KindMark record. It must

@@ -33,7 +33,7 @@ var errNotCaughtUp = errors.New("the import has not caught up with the source ye
 //  3. Compare the key counts.
 //  4. Make the source a replica without a master, and check that its offset is unchanged.
 //  5. Remove the mark, which lets clients write here.
-//  6. Disconnect the source's clients.
+//  6. Disconnect the source's clients, and have it keep its role after a restart.
 //
 // A failure before the mark is removed is rolled back, by this active or the next, so the two sides
 // never both accept writes. If reverseAddr is set, the source then replicates from this cluster at
@@ -68,8 +68,20 @@ func (i *Importer) CutOver(ctx context.Context, reverseAddr string, report func(
 					m.Source, handBackCommand(*m.Source)))
 			}
 		}
+		if err == nil {
+			persistRole(c, *m.Source, report)
+		}
 		return err
 	})
+}
+
+// persistRole has Redis write its role to its configuration file. After a restart, it would
+// otherwise accept writes beside this cluster, or replace its own with this cluster's data.
+func persistRole(c *psyncclient.Conn, s psyncclient.Source, report func(string)) {
+	if _, err := c.Do("CONFIG", "REWRITE"); err != nil {
+		report(fmt.Sprintf("warning: a restart gives %s its former role, because CONFIG REWRITE has failed (%v): "+
+			"change its configuration, or stop it for good once it is not needed", s, err))
+	}
 }
 
 func (tm *activeTerm) cutOver(ctx context.Context, conn *psyncclient.Conn, m migrationMark, report func(string)) error {

@@ -123,6 +123,7 @@ func (i *Importer) HandBack(ctx context.Context, to psyncclient.Source, report f
 			return err
 		}
 		if begun && r["role"] == "master" && r["master_replid2"] == was.ID {
+			persistRole(conn, to, report)
 			return tm.confirmHandBack(ctx, was)
 		}
 		m := i.withNewOperationID(migrationMark{Back: &to, Merge: true, ReplOffset: psyncclient.ReplOffset{ID: r["master_replid"]}})
@@ -139,6 +140,7 @@ func (i *Importer) HandBack(ctx context.Context, to psyncclient.Source, report f
 		}
 		stillReplica, err := i.promoteRedis(ctx, c, m, report)
 		if err == nil {
+			persistRole(conn, to, report)
 			return tm.confirmHandBack(ctx, m)
 		}
 		if stillReplica && !begun && tm.undoImport(context.WithoutCancel(ctx), m) == nil {

@@ -109,8 +109,10 @@ func (c *aofCursor) Advance(
 	ctx context.Context, room redisdir.Room, use func(write func(io.Writer) error) error,
 ) error {
 	v, err := c.n.viewForSave()
-	if errors.Is(err, errBehindActive) && c.n.stopping.Load() {
-		// A node that has just handed its role over has no link yet, but all writes that it took.
+	_, refused := errors.AsType[*backend.Error](err)
+	if (errors.Is(err, errBehindActive) || refused) && c.n.stopping.Load() {
+		// A node that has just handed its role over has no link yet, and an active whose peers have
+		// stopped has no lease. Both have all writes that they took.
 		v, err = group.NewBackend(c.n.group).CommittedView(rdbconv.LoadTime)
 	}
 	if err != nil {

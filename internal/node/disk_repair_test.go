@@ -19,6 +19,7 @@ import (
 	"repld/internal/group/peers"
 	"repld/internal/group/repair"
 	"repld/internal/group/store"
+	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/test/support/testenv"
@@ -407,6 +408,18 @@ func testSingleNodeKeepsCorruptState(t *testing.T) {
 		if got := c.nodes["a"].get("more"); got != "more" {
 			t.Fatalf("read %q", got)
 		}
+		// A read of the damaged block fails, and the node keeps serving.
+		st, err := c.nodes["a"].group.State.Acquire()
+		requireNoError(t, err)
+		snap, err := st.Snapshot()
+		requireNoError(t, err)
+		_, err = snap.Digest(t.Context(), 0)
+		requireNoError(t, snap.Close())
+		c.nodes["a"].group.State.Release()
+		if !errors.Is(err, kv.ErrCorrupt) {
+			t.Fatalf("reading all rows: %v", err)
+		}
+		c.nodes["a"].mustSet("after the read")
 	}
 }
 

@@ -319,10 +319,14 @@ func TestPurgeAndTheArchive(t *testing.T) {
 		r := c.purge(forcedPurge, "ab", `^the backups and log in the archive before backup \w+$`)
 		before, err := marked.Files(vfs.Default, dir)
 		requireNoError(t, err)
+		if r.EndsByItself() {
+			t.Errorf("a backup that was taken by hand has an end date: %+v", r)
+		}
 		policy, err := ar.PolicyBefore(t.Context(), archive.RetentionPolicy{}, r.Remains[0].Command[4])
 		requireNoError(t, err)
 		_, err = ar.Expire(t.Context(), policy)
 		requireNoError(t, err)
+		r = c.purge(forcedPurge, "ab", `^the backups and log in the archive before backup \w+$`)
 		if after, err := marked.Files(vfs.Default, dir); !r.EndsByItself() || len(before) < 2 || after != nil || err != nil {
 			t.Errorf("the marker was in %v, and is in %v: %v, %+v", before, after, err, r)
 		}

@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -460,10 +461,10 @@ func TestStandbyAppendsToItsAOF(t *testing.T) {
 		return "REPLD_CONFIG=conf/" + name + "/repld.yml REPLD_LISTEN=" + ip + ":7600 " +
 			"REPLD_ADMIN_HTTP=" + ip + ":7601 "
 	}
-	proctest.Start(t, s.command("env", node("c", "127.0.0.3")+s.repld+" --dir c --bind 127.0.0.3"))
-	standby := proctest.Start(t, s.command("env", node("b", "127.0.0.2")+s.repld+
-		" --dir b --bind 127.0.0.2 "+appending))
-	_, c = s.start("env", node("a", "127.0.0.1")+s.repld+" --dir a --bind 127.0.0.1")
+	third := proctest.Start(t, s.command("env", node("c", "127.0.0.3")+s.repld+" --dir c --bind 127.0.0.3"))
+	startB := node("b", "127.0.0.2") + s.repld + " --dir b --bind 127.0.0.2 " + appending
+	standby := proctest.Start(t, s.command("env", startB))
+	p, c = s.start("env", node("a", "127.0.0.1")+s.repld+" --dir a --bind 127.0.0.1")
 	s.shell("cd a; " + replctl + " wait --nodes")
 	// A base has the value as it is. Only an append has a command.
 	s.shell("until grep -aq RPUSH b/" + aofIncr + "; do redis-cli RPUSH list x; sleep 0.2; done")
@@ -486,4 +487,17 @@ func TestStandbyAppendsToItsAOF(t *testing.T) {
 	restored := newSite(t)
 	s.shell("cp -r b/appendonlydir " + restored.dir)
 	restored.requireRedisHas("--appendonly yes", "last", "stopped")
+
+	// Just after its peers, it has neither a successor nor a lease.
+	standby = proctest.Start(t, s.command("env", startB))
+	s.shell("cd a; " + replctl + " wait --nodes; " + replctl + " switchover b; " + replctl + ` wait --nodes
+		redis-cli -e -h 127.0.0.2 SAVE
+		redis-cli -e -h 127.0.0.2 SET last alone`)
+	p.Kill()
+	third.Kill()
+	cluster.Must(t, standby.Signal(syscall.SIGTERM))
+	cluster.Must(t, standby.Wait(time.Minute))
+	restored = newSite(t)
+	s.shell("cp -r b/appendonlydir " + restored.dir)
+	restored.requireRedisHas("--appendonly yes", "last", "alone")
 }

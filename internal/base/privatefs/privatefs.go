@@ -7,7 +7,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -53,16 +52,12 @@ func (p privateFS) OpenReadWrite(
 	return p.FS.OpenReadWrite(name, category, o...)
 }
 
-// Lock implements [vfs.FS]. The kernel's locks do not exclude the process that holds them, and
-// Pebble does that only by comparing paths, so each file is locked under its real one.
+// Lock implements [vfs.FS].
 func (p privateFS) Lock(name string) (io.Closer, error) {
 	if err := createEmpty(name); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, err
 	}
-	if resolved, err := filepath.EvalSymlinks(name); err == nil {
-		name = resolved
-	}
-	return p.FS.Lock(name)
+	return p.lock(name)
 }
 
 // MkdirAll implements [vfs.FS].

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"repld/failover"
+	"repld/internal/archive"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/wal"
@@ -95,7 +96,7 @@ func (a *Archiver) uploadRest(ctx context.Context) (err error) {
 		err = a.archiveLog(ctx)
 	}
 	if err == nil && a.Status().Gap != 0 {
-		_, err = a.Backup(ctx, admin.BackupRequest{Note: gapBackupNote}, func(admin.Event) {})
+		_, err = a.Backup(ctx, admin.BackupRequest{Note: archive.NoteAfterGap}, func(admin.Event) {})
 	}
 	return err
 }

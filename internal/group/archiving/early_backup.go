@@ -7,9 +7,6 @@ import (
 	"repld/internal/archive"
 )
 
-// earlyBackupNote labels a scheduled backup that was brought forward.
-const earlyBackupNote = "after heavy writes"
-
 const (
 	// maxBackupsPerInterval bounds the early backups within archive.backup_every (R36).
 	maxBackupsPerInterval = 24

@@ -30,7 +30,7 @@ func TestRetentionKeepsPeriod(t *testing.T) {
 				URL: "file://" + t.TempDir(), Cluster: "shop", Group: "default", Create: true,
 			})
 			must(err)
-			src := archive.BackupSource{Node: "a", Position: wal.Position{Epoch: 1, LSN: 1}}
+			src := archive.BackupSource{Node: "a", Position: wal.Position{Epoch: 1, LSN: 1}, Note: archive.NoteScheduled}
 			backUp := func() {
 				_, err := ar.CreateBackup(t.Context(), src, func(archive.Progress) {})
 				must(err)

@@ -42,9 +42,6 @@ func (a *Archiver) ScheduleFails() bool {
 // backupRetryInterval is the longest delay after a failed attempt.
 const backupRetryInterval = 10 * time.Minute
 
-// gapBackupNote labels a backup that was taken to close a gap.
-const gapBackupNote = "after a gap in the log"
-
 // RunSchedule takes and expires backups while this node archives the log, until ctx is done. The
 // next backup is due BackupEvery after the newest one in the archive, so restarts and failovers
 // neither delay nor repeat it. A gap in the archived log is closed at once, also without a
@@ -108,15 +105,15 @@ func (a *Archiver) maintainBackups(ctx context.Context, gap bool, overdue *overd
 	var req admin.BackupRequest
 	switch {
 	case gap:
-		req.Note = gapBackupNote
+		req.Note = archive.NoteAfterGap
 		// Nothing can be restored until it ends. After a rejection, that would repeat for ever.
 		req.NoDigest = !slices.ContainsFunc(all, archive.Backup.IsRejected)
 	case !due.After(now) && a.firstBackupDue.Load():
-		req = admin.BackupRequest{Note: "after a restore", NoDigest: true}
+		req = admin.BackupRequest{Note: archive.NoteRestored, NoDigest: true}
 	case !due.After(now):
-		req.Note = "scheduled"
+		req.Note = archive.NoteScheduled
 	case a.needsEarlyBackup(ctx):
-		req.Note = earlyBackupNote
+		req.Note = archive.NoteEarly
 	}
 	if req.Note != "" {
 		if _, err := a.Backup(ctx, req, func(admin.Event) { overdue.reset() }); err != nil {
@@ -126,7 +123,7 @@ func (a *Archiver) maintainBackups(ctx context.Context, gap bool, overdue *overd
 		policy.Keep++
 	}
 	// Expiry reads a whole backup, so early ones do not make it more frequent.
-	expiredLately := req.Note == earlyBackupNote && time.Since(a.expiredAt) < o.BackupEvery
+	expiredLately := req.Note == archive.NoteEarly && time.Since(a.expiredAt) < o.BackupEvery
 	if o.Retain > 0 && o.BackupEvery > 0 && !expiredLately {
 		a.expiredAt = now
 		expired, err := ar.Expire(ctx, policy)
@@ -194,7 +191,7 @@ func lastBackup(all []archive.Backup, every time.Duration, now time.Time) (last 
 func retention(all []archive.Backup, every, period time.Duration, now time.Time) archive.RetentionPolicy {
 	all = proven(all)
 	since, covered := oldestNeeded(all, every, period, now)
-	p := archive.RetentionPolicy{Keep: 1, Age: period, Since: since, FromStart: !covered}
+	p := archive.RetentionPolicy{Keep: 1, Age: period, Since: since, FromStart: !covered, KeepManual: true}
 	p.Salvage = period
 	for _, b := range all {
 		if now.Sub(b.Created) < period {

@@ -22,7 +22,8 @@ func (s *step) backUp(ctx context.Context) error {
 	}
 	s.say("taking a backup", 0)
 	began := time.Now()
-	b, err := s.o.Archiver.Backup(ctx, admin.BackupRequest{Note: "after a purge"}, s.longProgress("taking a backup"))
+	b, err := s.o.Archiver.Backup(ctx, admin.BackupRequest{Note: archive.NotePurged},
+		s.longProgress("taking a backup"))
 	if err != nil {
 		return err
 	}
@@ -78,7 +79,7 @@ func (s *Service) archiveRemnants(id string, older archive.Older, date time.Time
 	if !older.SalvageUntil.IsZero() {
 		rest.Command = append(rest.Command, "--keep-for-salvage", "0")
 	}
-	if older.Protected == nil && older.Stuck == "" {
+	if older.Protected == nil && older.Manual == nil && older.Stuck == "" {
 		rest.Until = date
 	}
 	all = append(all, rest)

@@ -32,6 +32,7 @@ func (s *Store) open() error {
 	o := &s.o
 	o.State.FS, o.State.Dir = o.FS, s.Path(datadir.State)
 	o.State.OnFatal, o.State.OnMark = s.stateFailed, s.onMark
+	o.State.KnownDamaged = func() bool { return s.startedDamaged }
 	o.State.Logger = o.Logger
 	s.State = newState(o.State, o.DrainTimeout)
 	o.Log.FS, o.Log.Dir = logFS(o.FS), s.Path(datadir.Log)

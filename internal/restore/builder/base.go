@@ -19,6 +19,9 @@ func (r *restorer) pathFrom(ctx context.Context, b archive.Base) ([]archive.Repl
 	if errors.Is(err, archive.ErrGap) && !errors.Is(err, archive.ErrHistory) && !r.ToTime.IsZero() {
 		path, err = r.pathBeforeGap(ctx, b)
 	}
+	if errors.Is(err, archive.ErrGap) && r.Backup != "" {
+		return nil, fmt.Errorf("%w; to restore the backup without later writes, use --to-lsn %d", err, b.Position.LSN)
+	}
 	if err != nil {
 		return nil, err
 	}

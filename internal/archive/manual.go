@@ -1,0 +1,25 @@
+package archive
+
+import "slices"
+
+// The notes of the backups that a node takes by itself.
+const (
+	NoteScheduled = "scheduled"
+	NoteEarly     = "after heavy writes"
+	NoteAfterGap  = "after a gap in the log"
+	NoteRestored  = "after a restore"
+	NotePurged    = "after a purge"
+)
+
+// IsManual reports whether a person has taken the backup, and has not left it to the schedule by
+// giving it [NoteScheduled].
+func (b Backup) IsManual() bool {
+	automatic := []string{NoteScheduled, NoteEarly, NoteAfterGap, NoteRestored, NotePurged}
+	return !slices.Contains(automatic, b.Note)
+}
+
+// outlivesLog reports whether [RetentionPolicy.KeepManual] explains why the log begins after b.
+func (b Backup) outlivesLog(chunks []Chunk, notes Notes) bool {
+	continues := func(c Chunk) bool { return c.First <= b.Position.LSN+1 }
+	return b.IsManual() && !notes.Protected[b.ID] && !slices.ContainsFunc(chunks, continues)
+}
