@@ -110,7 +110,7 @@ client:
   # Users and permissions in Redis ACL syntax, mode 0600. See docs/operating/users.md.
   # acl_file: /etc/repld/users.acl
   replicated_users: false         # true: ACL SETUSER and replctl user store users in the group
-  remove_copied_users: false      # true: refuse the users that replctl restore --as has copied
+  remove_copied_users: true       # false: accept the users that replctl restore --as has copied
   # System users, by name or id, that may use the socket. Default: all that its mode allows.
   # users: [shop]
   # groups: [www-data]            # like users, by primary group

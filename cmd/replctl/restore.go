@@ -87,8 +87,8 @@ replctl init --rehearsal.
 With --as, DIR becomes the only node of a new cluster, which cannot join the old one by mistake.
 Start it with that name in its configuration. Additional groups go to DIR/group-NAME. With --group,
 DIR is the directory of that group. A group that is left out does not start empty. The copy
-has the replicated users of the original. A configuration from replctl init removes them at the
-start; to keep them, delete client.remove_copied_users on every data node first.
+has the replicated users of the original, and removes them at its first start; to keep them, set
+client.remove_copied_users to false on every data node first.
 
 You can interrupt and repeat the command. It reuses the download of the group that it was building.
 A node does not start in a partly restored directory.
@@ -277,9 +277,9 @@ func (a *app) restoreNode(
 }
 
 const copiedUsersAdvice = "" +
-	`note: a configuration from replctl init removes the copied users at the first start.
-  To keep them, first delete the line remove_copied_users from the file of every data node.
-  Without that line, the passwords of %s work in the copy.
+	`note: the copy removes the copied users at its first start.
+  To keep them, first set client.remove_copied_users to false on every data node.
+  The passwords of %s then work in the copy.
 `
 
 func checkPartialImport(restored []builder.Result) error {

@@ -62,6 +62,12 @@ folder's password in --password-file on a node.`,
 			if err != nil {
 				return err
 			}
+			if dir != "" && !folderOnly {
+				check := func(ctx context.Context, groups []admin.Group) error { return checkFolder(ctx, dir, groups) }
+				if err := a.withGroups(cmd.Context(), check); err != nil {
+					return err
+				}
+			}
 			if dir != "" {
 				user := setup.User{Name: args[0], Role: role}
 				folder, existed, err := setup.AddUser(dir, user)

@@ -99,28 +99,28 @@ func (a *app) prepareRotation(r *rotation, missing missingFile) error {
 }
 
 // checkFolder refuses the folder of another cluster, whose users would get this one's password.
-func (r rotation) checkFolder(ctx context.Context) error {
-	if r.dir == "" {
+func checkFolder(ctx context.Context, dir string, groups []admin.Group) error {
+	if dir == "" {
 		return nil
 	}
-	cluster, err := setup.ClusterOf(r.dir)
+	cluster, err := setup.ClusterOf(dir)
 	if err != nil {
 		return err
 	}
-	statuses, errs := admin.StatusOfGroups(ctx, r.Groups, true)
+	statuses, errs := admin.StatusOfGroups(ctx, groups, true)
 	i := slices.Index(errs, nil)
 	if i < 0 {
-		return admin.JoinGroupErrors(r.Groups, errs)
+		return admin.JoinGroupErrors(groups, errs)
 	}
 	if own := statuses[i].Cluster; own != cluster {
-		return admin.RefusedErrorf("nothing was rotated: %s belongs to the cluster %s, but the node to %s; "+
-			"set --dir to the folder of %s", r.dir, cluster, own, own)
+		return admin.RefusedErrorf("no user was changed: %s belongs to the cluster %s, but the node to %s; "+
+			"set --dir to the folder of %s", dir, cluster, own, own)
 	}
 	return nil
 }
 
 func (a *app) rotate(ctx context.Context, r rotation) error {
-	if err := r.checkFolder(ctx); err != nil {
+	if err := checkFolder(ctx, r.dir, r.Groups); err != nil {
 		return err
 	}
 	step, missing := a.beginRotation, createIfMissing

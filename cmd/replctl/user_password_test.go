@@ -36,7 +36,7 @@ func TestRotateRefusesTheFolderOfAnotherCluster(t *testing.T) {
 		t.Errorf("%v; the password file: %v", err, missing)
 	}
 	r.dir = initFolder(t, "shop")
-	if err := r.checkFolder(t.Context()); err != nil {
+	if err := checkFolder(t.Context(), r.dir, r.Groups); err != nil {
 		t.Error(err)
 	}
 }

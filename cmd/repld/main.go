@@ -10,5 +10,6 @@ import (
 
 func main() {
 	largevalue.EnableRelease()
+	os.Args = hideSecrets(os.Args)
 	os.Exit(execute(commandLine(os.Args), os.Stdout, os.Stderr))
 }

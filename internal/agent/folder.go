@@ -71,7 +71,10 @@ func (w *folderWatch) load() error {
 	if before.Nodes != nil {
 		w.o.Logger.Info("folder reloaded", "user", f.User, "nodes", f.Nodes)
 		w.former = append(w.former, loginOf(before))
-		w.former = slices.DeleteFunc(w.former, func(l server.AgentLogin) bool { return l == loginOf(f) || w.o.TCP == nil })
+		// Every client gets the rights of the folder's user, so another user's password must end.
+		w.former = slices.DeleteFunc(w.former, func(l server.AgentLogin) bool {
+			return l == loginOf(f) || l.User != f.User || w.o.TCP == nil
+		})
 	}
 	w.cluster.setFolder(f)
 	return w.applyLogins()

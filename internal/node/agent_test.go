@@ -355,6 +355,16 @@ func TestAgentFollowsPasswords(t *testing.T) {
 		for password, want := range map[string]string{"typo": "WRONGPASS", "pw": "WRONGPASS", "app next": "OK"} {
 			a.client(a.tcp).match("AUTH "+password, want)
 		}
+
+		// The password of app is still valid, but must not give the rights of another user (R43).
+		a.mu.Lock()
+		a.folder.User, a.folder.Password = "other", "own"
+		a.mu.Unlock()
+		a.Reload()
+		time.Sleep(time.Second)
+		for password, want := range map[string]string{"next": "WRONGPASS", "app next": "WRONGPASS", "other own": "OK"} {
+			a.client(a.tcp).match("AUTH "+password, want)
+		}
 	})
 }
 

@@ -104,7 +104,9 @@ client:
   password_file: password
   acl_file: users.acl
   replicated_users: true # see replctl user
-{{- if not .From}}
+{{- if .From}}
+  remove_copied_users: false # it takes the place of another cluster, with its logins
+{{- else}}
   remove_copied_users: true # a copy of another cluster's data does not accept its logins
 {{- end}}
 {{- if .Archive}}
