@@ -110,6 +110,7 @@ client:
   # Users and permissions in Redis ACL syntax, mode 0600. See docs/operating/users.md.
   # acl_file: /etc/repld/users.acl
   replicated_users: false         # true: ACL SETUSER and replctl user store users in the group
+  default_history: true           # false: the user default may not read the change feed
   remove_copied_users: true       # false: accept the users that replctl restore --as has copied
   # System users, by name or id, that may use the socket. Default: all that its mode allows.
   # users: [shop]

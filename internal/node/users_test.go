@@ -137,7 +137,7 @@ func TestRevokeWaitingClients(t *testing.T) {
 func testRevokeWaitingClients(t *testing.T) {
 	c := startThreeNodes(t, withUsers)
 	operator := c.nodes["a"].connect()
-	operator.expect("ACL SETUSER goes on >g "+allRights, "+OK")
+	operator.expect("ACL SETUSER goes on >g %R~repld:log* "+allRights, "+OK")
 	operator.expect("ACL SETUSER stays on >s "+allRights, "+OK")
 	var revoked, kept []*userClient
 	for _, m := range c.nodes {

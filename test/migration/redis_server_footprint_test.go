@@ -115,8 +115,15 @@ func TestIdleNodeIsSmallAndExpiresKeys(t *testing.T) {
 
 func TestSmallLogIsKeptForChangeFeed(t *testing.T) {
 	s := newSite(t)
-	_, c := s.start(s.repld, "--maxmemory 8mb")
+	p, c := s.start(s.repld, "--maxmemory 8mb")
 	cluster.Must(t, c.Set(t.Context(), "a", 1, 0).Err())
+	refusal := fmt.Sprint(c.Do(t.Context(), "XREAD", "STREAMS", "repld:log", 1).Err())
+	_, variable, refused := strings.Cut(refusal, "restart the node with the variable ")
+	if !refused {
+		t.Fatalf("the application reads the change feed: %s", refusal)
+	}
+	s.stop(p)
+	_, c = s.start("env", variable+" "+s.repld+" --maxmemory 8mb")
 	for range 16 {
 		cluster.Must(t, c.Do(t.Context(), "XREAD", "COUNT", 1, "STREAMS", "repld:log", 1).Err())
 		writeMebibyte(t, c, 0, 16<<10)

@@ -54,7 +54,8 @@ func TestReplctlWorksInPlaceOfRedisAsElsewhere(t *testing.T) {
 			args := "--config repld.yml"
 			if inPlace {
 				program = "env"
-				args = "REPLD_CONFIG=own.yml " + s.repld + " --dir data --requirepass " + secret
+				args = "REPLD_CONFIG=own.yml REPLD_CLIENT_DEFAULT_HISTORY=true " + s.repld +
+					" --dir data --requirepass " + secret
 			}
 			p, _ := s.start(program, args)
 			prelude := replctlPrelude(t, x.dir, x.flags)

@@ -130,17 +130,18 @@ func openTokenStore(c *config.Config, o *node.Options, logger *slog.Logger) erro
 
 func clientOptions(c *config.Config) server.Options {
 	return server.Options{
-		Events:          c.Client.Events,
-		Password:        server.Secret(c.Client.Password),
-		ReplicatedUsers: c.Client.ReplicatedUsers,
-		SocketMode:      c.Client.SocketMode,
-		MaxClients:      c.Client.MaxClients,
-		RedisVersion:    c.Client.RedisVersion,
-		NoDebugSleep:    !c.Client.DebugSleep,
-		IdleTimeout:     c.Client.IdleTimeout,
-		ForwardWait:     c.Client.ForwardWait,
-		ScriptLimit:     c.Limits.Script,
-		MaxOutputBytes:  int(c.Client.OutputLimit),
-		Limits:          resp.Limits{MaxBulk: int(c.Client.MaxBulk)},
+		Events:           c.Client.Events,
+		Password:         server.Secret(c.Client.Password),
+		ReplicatedUsers:  c.Client.ReplicatedUsers,
+		SocketMode:       c.Client.SocketMode,
+		MaxClients:       c.Client.MaxClients,
+		RedisVersion:     c.Client.RedisVersion,
+		NoDefaultHistory: !c.Client.DefaultHistory,
+		NoDebugSleep:     !c.Client.DebugSleep,
+		IdleTimeout:      c.Client.IdleTimeout,
+		ForwardWait:      c.Client.ForwardWait,
+		ScriptLimit:      c.Limits.Script,
+		MaxOutputBytes:   int(c.Client.OutputLimit),
+		Limits:           resp.Limits{MaxBulk: int(c.Client.MaxBulk)},
 	}
 }

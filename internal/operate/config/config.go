@@ -171,6 +171,7 @@ type Client struct {
 	ACLFile         string         `key:"acl_file" kind:"path" doc:"file with users and permissions in Redis ACL syntax, mode 0600 (default: only the user default exists)"`
 	ReplicatedUsers bool           `key:"replicated_users" default:"false" doc:"admit the users that ACL SETUSER and replctl user store in the group, and accept these commands"`
 	RemoveCopied    bool           `key:"remove_copied_users" default:"true" doc:"refuse and remove the replicated users that replctl restore --as has copied from another cluster"`
+	DefaultHistory  bool           `key:"default_history" default:"true" doc:"let the user default read the change feed, unless acl_file defines that user; off in place of Redis"`
 	Users           []string       `key:"users" doc:"system users, by name or id, that may connect to the socket (default: all that its permissions allow)"`
 	Groups          []string       `key:"groups" doc:"system groups, by name or id, that may connect to the socket; only a process's primary group counts"`
 	Shutdown        bool           `key:"allow_shutdown" default:"false" doc:"let clients stop the node with SHUTDOWN"`

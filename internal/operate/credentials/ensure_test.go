@@ -178,7 +178,7 @@ func TestEditOfTheDerivedUsersIsNotUndone(t *testing.T) {
 func TestPasswordAloneFollowsTheLineOfApp(t *testing.T) {
 	got, err := insecureUsers("# a comment\nuser app on >a >b ~cart:* +get", "secret\n")
 	must(t, err)
-	want := "\nuser default on >a >b ~cart:* +get\n" + setup.ACLLine("operator", "secret", "~* &* +@all")
+	want := "\nuser default on >a >b ~cart:* +get\n" + setup.ACLLine("operator", "secret", "~* %R~repld:log* &* +@all")
 	if !strings.HasSuffix(got, want) {
 		t.Errorf("got %q", got)
 	}

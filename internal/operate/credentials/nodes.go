@@ -119,6 +119,9 @@ func (c *contents) deriveInsecureUsers() error {
 	return nil
 }
 
+// operatorRules are the rights that the user default has without insecure clients.
+const operatorRules = "~* %R~repld:log* &* +@all"
+
 // insecureUsers returns the ACL file for clients that give only a password. They are the user
 // default, who must therefore have no more rights than [appUser].
 func insecureUsers(users, operatorPassword string) (string, error) {
@@ -138,5 +141,5 @@ func insecureUsers(users, operatorPassword string) (string, error) {
 			appUser)
 	}
 	return strings.TrimRight(users, "\n") + "\nuser default " + strings.Join(rules, " ") + "\n" +
-		setup.ACLLine(operatorUser, strings.TrimRight(operatorPassword, "\r\n"), "~* &* +@all"), nil
+		setup.ACLLine(operatorUser, strings.TrimRight(operatorPassword, "\r\n"), operatorRules), nil
 }

@@ -42,6 +42,9 @@ func (u *User) Describe() Description {
 		}
 		keys = append(keys, sign+string(p.glob))
 	}
+	if u.history {
+		keys = append(keys, HistoryRule)
+	}
 	for _, p := range u.channels {
 		channels = append(channels, "&"+string(p))
 	}

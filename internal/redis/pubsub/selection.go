@@ -208,7 +208,7 @@ func (s *Selection) start(ctx context.Context, at Cursor) (first bool) {
 	if !end.Reached(at) {
 		at.Next = 0 // of another tenure
 	}
-	hidden := max(r.publishedBefore(time.Now().Add(-maxReplayAge)), r.publishedBefore(s.allowedSince))
+	hidden := r.publishedBefore(s.VisibleSince())
 	from := max(at.Next, r.first+uint64(hidden))
 	recent, topics := slices.Clone(r.list[from-r.first:]), s.topicsLocked()
 	s.started, s.end, s.gap = true, end.Next, from != at.Next
@@ -232,6 +232,14 @@ func (s *Selection) start(ctx context.Context, at Cursor) (first bool) {
 		s.memory.Set(s.bytes)
 	}
 	return true
+}
+
+// VisibleSince returns the time before which the agent may learn nothing about messages (R40).
+func (s *Selection) VisibleSince() time.Time {
+	if since := time.Now().Add(-maxReplayAge); since.After(s.allowedSince) {
+		return since
+	}
+	return s.allowedSince
 }
 
 // Filter removes the channels that match no subscription.

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"repld/internal/kv"
 	"repld/internal/kv/layout"
@@ -30,7 +31,10 @@ const (
 	recordOverhead = 16
 )
 
-var errTooMany = errors.New("too many channels")
+var (
+	errTooMany = errors.New("too many channels")
+	errTooOld  = errors.New("the messages are older than this user may read")
+)
 
 // NoteChannels names the channels of the published messages in the record of t.
 func NoteChannels(t *kv.Txn, messages []*Message) {
@@ -67,10 +71,13 @@ type unsentIndex struct {
 }
 
 // After returns the channels on which the records after an LSN have published, as far as they are
-// from an epoch before current. After an error, that may be any channel.
-func (u *Unsent) After(ctx context.Context, log *wal.Log, after wal.LSN, current wal.Epoch) ([]Topic, error) {
+// from an epoch before current. After an error, that may be any channel. It fails if a name was
+// last used before since, whatever the caller subscribes to, so that no pattern can probe for it.
+func (u *Unsent) After(
+	ctx context.Context, log *wal.Log, after wal.LSN, current wal.Epoch, since time.Time,
+) ([]Topic, error) {
 	for {
-		if list, done, err := u.lookUpOrExtend(ctx, log, after, current); done || err != nil {
+		if list, done, err := u.lookUpOrExtend(ctx, log, after, current, since); done || err != nil {
 			return list, err
 		}
 	}
@@ -78,7 +85,7 @@ func (u *Unsent) After(ctx context.Context, log *wal.Log, after wal.LSN, current
 
 // lookUpOrExtend takes one step, so that a long search does not delay those that have their answer.
 func (u *Unsent) lookUpOrExtend(
-	ctx context.Context, log *wal.Log, after wal.LSN, current wal.Epoch,
+	ctx context.Context, log *wal.Log, after wal.LSN, current wal.Epoch, since time.Time,
 ) (list []Topic, done bool, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -106,6 +113,11 @@ func (u *Unsent) lookUpOrExtend(
 	slices.SortFunc(list, func(a, b Topic) int {
 		return cmp.Or(cmp.Compare(x.last[a], x.last[b]), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind))
 	})
+	if len(list) > 0 && !since.IsZero() {
+		if oldest, err := log.TimeOf(x.last[list[0]]); err != nil || oldest.Before(since) {
+			return nil, false, cmp.Or(err, errTooOld)
+		}
+	}
 	return list, true, nil
 }
 

@@ -247,6 +247,7 @@ func (t *translator) access(users []directive) {
 	t.Password = t.take("requirepass", "", anyText).Text
 	t.set("client.acl_file", t.take("aclfile", "", t.path))
 	t.set("client.protected_mode", t.take("protected-mode", "on", oneOf("yes=on", "no=off")))
+	t.set("client.default_history", Setting{Text: "false"}) // default is the application
 	t.set("client.allow_shutdown", Setting{Text: "true"})
 	t.set("client.debug_sleep",
 		t.take("enable-debug-command", "false", oneOf("no=false", "local=false", "yes=true")))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"time"
 
 	"repld/internal/base/membudget"
 	"repld/internal/redis/commands"
@@ -96,9 +97,9 @@ func (s *Session) pollSelection(from *pubsub.Selection, at pubsub.Cursor, maxMes
 
 // findUnsentFor is [Server.findUnsent], limited to the subscriptions of an agent if there is one.
 func (s *Server) findUnsentFor(selection *pubsub.Selection, after wal.LSN) ([]pubsub.Topic, error) {
-	channels, err := s.findUnsent(s.ctx, after)
-	if selection != nil {
-		channels = selection.Filter(channels)
+	if selection == nil {
+		return s.findUnsent(s.ctx, after, time.Time{})
 	}
-	return channels, err
+	channels, err := s.findUnsent(s.ctx, after, selection.VisibleSince())
+	return selection.Filter(channels), err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/commands"
 	"repld/internal/redis/ending"
@@ -32,8 +33,28 @@ func (s *Server) initFeed() {
 const errForeignFeedID = "ERR this id is not from this group. After a reshard, read the old feed to its end, " +
 	"which names the id at which to continue"
 
+// refusesHistory returns why the user may not read the change feed, or "".
+func (id *identity) refusesHistory() string {
+	const fact = "NOPERM the change feed has deleted values, so it needs a right of its own: "
+	switch {
+	case id.user == nil && id.srv.opts.NoDefaultHistory:
+		return fact + "restart the node with the variable REPLD_CLIENT_DEFAULT_HISTORY=true"
+	case id.user == nil || id.user.MayReadHistory():
+		return ""
+	case id.user.Replicated:
+		return fact + "run replctl user set " + id.user.Name + " --rules '" + acl.HistoryRule + "'"
+	}
+	return fact + "add " + acl.HistoryRule + " to the line of " + id.user.Name + " in the ACL file, and reload"
+}
+
 // cmdReadFeed implements XREAD on the change feed.
 func cmdReadFeed(c *call) error {
+	if text := c.s.identity.refusesHistory(); text != "" {
+		c.s.identity.logEvent(acl.Event{
+			Reason: acl.ReasonKey, Object: commands.FeedName, Context: aclContext(false), User: c.s.identity.name(),
+		})
+		return c.Fail(text)
+	}
 	q := feed.Query{Database: c.DB}
 	if u := c.s.identity.user; u != nil {
 		q.Allowed = func(key []byte) bool { return u.MayAccessKey(key, true, false) }

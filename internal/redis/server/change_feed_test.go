@@ -361,7 +361,8 @@ func TestCopyThenFollow(t *testing.T) {
 
 // A user sees only changes to keys that it may read.
 func TestFeedACL(t *testing.T) {
-	_, _, path := startServerWithLog(t, Options{ACL: readACL(t, "user shop on >s ~cart:* %W~drop:* +xread\nuser mute on >m ~* +get\nuser root on >r ~* +@all")})
+	_, _, path := startServerWithLog(t, Options{ACL: readACL(t, "user shop on >s ~cart:* %W~drop:* %R~repld:log* +xread\n"+
+		"user mute on >m ~* %R~repld:log* +get\nuser root on >r ~* +@all")})
 	root, shop, mute := dial(t, path), dial(t, path), dial(t, path)
 	root.do("AUTH root r")
 	shop.do("AUTH shop s")

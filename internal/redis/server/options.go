@@ -129,6 +129,8 @@ type Options struct {
 	SlowlogThreshold time.Duration
 	// SlowlogEntries is how many entries SLOWLOG keeps. Default 128.
 	SlowlogEntries int
+	// NoDefaultHistory refuses the change feed to the user default, unless ACL defines that user.
+	NoDefaultHistory bool
 	// NoDebugSleep refuses DEBUG SLEEP.
 	NoDebugSleep bool
 	// OnShutdown is called, on its own goroutine, for the command SHUTDOWN. nil refuses the

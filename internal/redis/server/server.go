@@ -35,6 +35,7 @@ import (
 	"repld/internal/redis/pubsub"
 	"repld/internal/redis/resp"
 	"repld/internal/redis/tracking"
+	"repld/wal"
 )
 
 // Server accepts connections and runs a session on each.
@@ -190,7 +191,10 @@ func newServer(o Options, agent *agentServer) (*Server, error) {
 		LocalOutcome: s.forwardedOutcome, MaxReplyBytes: o.MaxOutputBytes,
 	})
 	s.relay = forward.NewRelay(s.ctx, forward.RelayOptions{
-		From: o.Messages, To: &s.messages, Committed: o.Backend.Committed, LocalUnsent: s.findUnsent,
+		From: o.Messages, To: &s.messages, Committed: o.Backend.Committed,
+		LocalUnsent: func(ctx context.Context, after wal.LSN) ([]pubsub.Topic, error) {
+			return s.findUnsent(ctx, after, time.Time{})
+		},
 		AwaitChanges: s.awaitChanges, Wait: o.ForwardWait, Logger: o.Logger,
 		Agent: agent != nil, MaxMessage: o.Memory.Total() / 8, // a message is copied several times
 	})
