@@ -83,6 +83,7 @@ must stay stopped until the salvage has ended; replctl restore --keys gets keys 
 	f.IntVar(&k, "sync", 0, "number of synchronous standbys for this epoch; a lower one than sync.k ends when enough standbys have caught up (default: as configured)")
 	f.StringVar(&req.Reason, "reason", "", "reason to record in the log of all nodes")
 	f.BoolVar(&yes, "yes", false, "skip the confirmation for --allow-data-loss or a point-in-time promotion")
+	f.BoolVar(&req.FormerUsers, "former-users", false, formerUsersHelp)
 	target.register(f, "roll back to")
 	f.Uint64Var((*uint64)(&target.after.lsn), "after", 0, "with --before: search only after this `LSN`")
 	return cmd

@@ -155,6 +155,9 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			if whole || o.InPlace {
 				return a.restoreOwnName(cmd, *f, o, own)
 			}
+			if own.FormerUsers {
+				return usageError("--former-users needs --in-place or --whole-cluster; a copy has the users of its target")
+			}
 			if own.Members != nil || own.GiveUp != nil || own.Alone || own.Plan || own.TakeOver {
 				return usageError("--members, --give-up, --take-over, --plan and --alone need --in-place")
 			}
@@ -189,6 +192,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 		"with --in-place, restore to the same target again, and LOSE ALL WRITES of these `histories`")
 	p.BoolVar(&own.KeepUsers, "keep-users", false,
 		"with --in-place or --whole-cluster, accept the replicated users of the cluster in --of")
+	p.BoolVar(&own.FormerUsers, "former-users", false, formerUsersHelp)
 	p.BoolVar(&digest, "digest", false,
 		"read all rows to print their digest (default: with --as, or with -o json)")
 	p.BoolVar(&whole, "whole-cluster", false,
@@ -279,7 +283,7 @@ func (a *app) restoreNode(
 const copiedUsersAdvice = "" +
 	`note: the copy removes the copied users at its first start.
   To keep them, first set client.remove_copied_users to false on every data node.
-  The passwords of %s then work in the copy.
+  The passwords that %s had at the target then work in the copy, also those revoked since.
 `
 
 func checkPartialImport(restored []builder.Result) error {
@@ -328,8 +332,7 @@ func restoreText(w io.Writer, r builder.Result, latest bool) {
 			"see replctl backup generations\n", r.Generation)
 	}
 	if r.Users != nil {
-		fmt.Fprintf(w, "  replicated users, as they were then: %s\n", escape.Line(strings.Join(r.Users, ", ")))
-		fmt.Fprintln(w, "  repeat any later removal or change of password; see replctl user")
+		fmt.Fprintf(w, "  replicated users at that point: %s\n", escape.Line(strings.Join(r.Users, ", ")))
 	}
 	for _, warning := range r.Warnings {
 		fmt.Fprintf(w, "  WARNING: %s\n", escape.Line(warning))

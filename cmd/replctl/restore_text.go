@@ -247,6 +247,7 @@ func (r restoreReport) writeSalvage(w io.Writer) {
 }
 
 func (r restoreReport) writeLogins(w io.Writer, l admin.LoginChanges) {
+	namesText(w, "  logins whose later changes "+r.tense("stay", "would stay")+" in force: %s", l.Kept)
 	that := "  WARNING: logins that " + r.tense("", "would ")
 	namesText(w, that+"end: %s\n    to create one again, run replctl user add NAME --password-file FILE",
 		l.Ended)

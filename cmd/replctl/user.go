@@ -18,10 +18,13 @@ import (
 )
 
 const userHelp = `Manage replicated users: the logins that a group stores and applies on all of its nodes. They need
-client.replicated_users. Users of client.acl_file take precedence; rotate moves one out of that file.
+client.replicated_users. Once a command has changed or removed a user, its line in client.acl_file has
+no effect.
 
 Each command covers all groups, unless --group selects one. When it returns, no node uses the former
 definition of a user. If it fails for some groups, repeat it: every command is safe to repeat.`
+
+const formerUsersHelp = "take the replicated users back to the target too, so that revoked passwords work again"
 
 func (a *app) userCmd() *cobra.Command {
 	cmd := &cobra.Command{
@@ -163,10 +166,11 @@ closed.`,
 }
 
 func (a *app) userRemoveCmd() *cobra.Command {
-	return &cobra.Command{
+	var useFile bool
+	cmd := &cobra.Command{
 		Use: "remove NAME...", Short: "Remove users and close their connections",
-		Long: `Remove replicated users. The exit code is 3 if an ACL file still defines one of them, because that user
-can still log in, or if a node did not answer, so that its file was not checked.`,
+		Long: `Remove replicated users, or users of the ACL file. A line of that name in a node's file has no effect
+afterwards. The exit code is 3 if a node still admits one of them, or did not answer.`,
 		Example: "  replctl user remove billing",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -175,19 +179,21 @@ can still log in, or if a node did not answer, so that its file was not checked.
 				if name == "default" {
 					return usageError("the user default cannot be removed; change client.password_file or client.acl_file")
 				}
-				changes = append(changes, admin.UserChange{Name: name, Delete: true, EvenIfHidden: true})
+				changes = append(changes, admin.UserChange{Name: name, Delete: true, UseFile: useFile, EvenIfHidden: true})
 			}
 			return a.changeUsersEverywhere(cmd.Context(), "removed", changes...)
 		},
 	}
+	cmd.Flags().BoolVar(&useFile, "use-file", false,
+		"let the user's line in each node's ACL file apply again, with whatever password it has")
+	return cmd
 }
 
 func (a *app) userAdoptCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "adopt NAME...", Short: "Turn users of the ACL file into replicated users",
-		Long: `Copy users, with their passwords and permissions, from the active's client.acl_file into the group. Then
-remove their lines from the file on each node, and reload. Their connections stay open throughout.
-Remove the lines in the directory of replctl init too, because a node that is added gets that file.`,
+		Long: `Copy users, with their passwords and permissions, from the active's client.acl_file into the group.
+Their connections stay open. Their lines in the files then have no effect, and you can remove them.`,
 		Example: "  replctl user adopt app report",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -222,12 +228,12 @@ func (a *app) changeUsers(ctx context.Context, groups []admin.Group, done string
 	}
 	outcomes, failed, code := make([]groupChange, len(groups)), 0, exitOK
 	results, errs := admin.ChangeUsers.CallGroups(ctx, groups, admin.ChangeUsersRequest{Changes: changes})
-	adopts := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.FromFile })
+	wantsFile := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.FromFile || c.UseFile })
 	deletes := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Delete })
 	degraded := false
 	for i, r := range results {
 		o := groupChange{Group: groups[i].Name, Changed: append([]string{}, r.Changed...), Warnings: nodeWarnings(r.Nodes)}
-		degraded = degraded || !adopts && o.Warnings != nil || deletes && len(r.Silent) > 0
+		degraded = degraded || !wantsFile && o.Warnings != nil || deletes && len(r.Silent) > 0
 		for _, node := range r.Silent {
 			o.Warnings = append(o.Warnings, fmt.Sprintf("node %s did not answer, so its client.acl_file was not checked: "+
 				"repeat the command when it is back", node))

@@ -162,8 +162,7 @@ func (a *app) userExportCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "export FILE", Short: "Write the users to a file",
 		Long: `Write the replicated users, with their password hashes, to a new file with mode 0600 in the syntax of an
-ACL file. Do this before a restore or a rollback, which also takes the users back. If the groups differ,
-select one with --group.`,
+ACL file. If the groups differ, select one with --group.`,
 		Example: "  replctl user export users.saved",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

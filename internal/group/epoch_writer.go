@@ -50,6 +50,8 @@ type epochWriter struct {
 
 	current atomic.Pointer[wal.Writer] // set while this node writes in its own epoch
 	serving servingEpoch
+	// formerUsers is that of the latest point-in-time promotion; see [epochWriter.keptUsers].
+	formerUsers atomic.Bool
 }
 
 // framePace is how long a frame may wait for the previous frame to commit. If that takes longer,
@@ -62,14 +64,18 @@ const groupCommitDelay = 200 * time.Microsecond
 
 // start starts the log writer and waits until the epoch-start record is committed (R5).
 func (ew *epochWriter) start(ctx context.Context, start wal.EpochStart) (wal.LSN, error) {
+	users, err := ew.keptUsers(start)
+	if err != nil {
+		return 0, fmt.Errorf("keep the users: %w", err)
+	}
 	var carried []wal.Record
 	if start.CutAt != 0 {
-		var err error
 		if carried, err = ew.truncateAtTarget(start); err != nil {
 			return 0, err
 		}
 		start.Carried = uint64(len(carried))
 	}
+	carried = append(carried, users.Records()...)
 	payload, err := json.Marshal(start)
 	if err != nil {
 		return 0, err
@@ -136,6 +142,9 @@ func (ew *epochWriter) start(ctx context.Context, start wal.EpochStart) (wal.LSN
 				if err := ew.origin.FinalizeClusterID(); err != nil {
 					return 0, err
 				}
+			}
+			if len(users) > 0 {
+				ew.forgetKeptUsers()
 			}
 			// This log now defines the history, even if it was in doubt.
 			return lsn, ew.self.SetDataVoter(true)

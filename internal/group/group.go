@@ -128,6 +128,7 @@ type Group struct {
 	Sender    *replicate.Sender
 	Receiver  *replicate.Receiver
 	Follower  *follower
+	ship      *archiving.Shipper // nil unless log shipping is configured
 
 	// The epoch and the role.
 	Fence    *failover.Fence
@@ -279,6 +280,9 @@ func (g *Group) SetServer(clients Server) { g.notifier.server.Store(&clients) }
 func (g *Group) PromotionStats() (epoch wal.Epoch, keys int64, replay time.Duration) {
 	return g.Fence.Epoch(), g.status.NodeStatus().Keys, time.Duration(g.host.replayDuration.Load())
 }
+
+// Shipping is [archiving.Shipper.Shipping].
+func (g *Group) Shipping() bool { return g.ship.Shipping() }
 
 // FailbackTarget describes where the active role returns to, as this node knows it.
 func (g *Group) FailbackTarget() admin.Failback { return g.membership.Failback() }

@@ -231,6 +231,7 @@ func (p *promotion) startEpoch(ctx context.Context) (admin.PromoteResult, error)
 	// The caller may leave during a long wait, and the hold must still be released.
 	if p.target != nil {
 		ctx = context.WithoutCancel(ctx)
+		p.host.writer.formerUsers.Store(p.req.FormerUsers)
 	}
 	if p.hurries() { // without a shared token, only a new grant can tell the standbys of a lower k
 		if err := p.runner.Demote(ctx, "an operator promotes it with --sync"); err != nil {

@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"repld/internal/group/refusal"
@@ -22,12 +23,13 @@ func (p *promotion) inspectRollback(ctx context.Context) error {
 	switch {
 	case !p.req.Plan:
 	case err != nil:
-		p.notes = append(p.notes, fmt.Sprintf("replicated users go back to the target too; check them with replctl user list "+
-			"afterwards, because the changes could not be read: %v", err))
-	case users != nil:
+		p.notes = append(p.notes, fmt.Sprintf("the later changes of replicated users could not be read: %v", err))
+	case users != nil && p.req.FormerUsers:
 		p.target.Users = users
-		p.notes = append(p.notes, users.String()+
-			". To keep the current users, run replctl user export FILE before, and replctl user import FILE --prune afterwards")
+		p.notes = append(p.notes, users.String())
+	case users != nil:
+		names := slices.Sorted(slices.Values(slices.Concat(users.Revived, users.Reverted, users.Lost)))
+		p.notes = append(p.notes, "the later changes of these users stay in force: "+strings.Join(names, ", "))
 	}
 	const fact = "the recovery target is inside an import or the copy of a reshard, so its keys are incomplete"
 	switch partial, _ := p.importer.HasPartialImport(settings); { // the plan checks the state
@@ -47,26 +49,25 @@ func (p *promotion) readRollback(ctx context.Context, settings *laterSettings) (
 	if err != nil {
 		return nil, err
 	}
-	latest, err := st.Users() // applying a record to them again changes nothing
+	applied, err := st.Users() // applying a record to them again changes nothing
 	p.state.Release()
 	if err != nil {
 		return nil, err
 	}
-	var atTarget map[string]string
+	toTarget, later := layout.UserChanges{}, layout.UserChanges{}
 	err = p.frames(ctx)(p.target.Applied, func(f *wal.Frame) error {
-		return f.Each(func(r wal.Record) (err error) {
-			if r.LSN <= p.target.LSN {
-				err = layout.ApplyToSettings(r, settings.changed)
-			} else if atTarget == nil {
-				atTarget = maps.Clone(latest)
+		return f.Each(func(r wal.Record) error {
+			if r.LSN > p.target.LSN {
+				return later.Add(r)
 			}
-			return cmp.Or(err, layout.ApplyToUsers(r, latest))
+			return cmp.Or(layout.ApplyToSettings(r, settings.changed), toTarget.Add(r))
 		})
 	})
-	if err != nil || atTarget == nil {
+	if err != nil {
 		return nil, err
 	}
-	return admin.CompareUsers(atTarget, latest), nil
+	atTarget := toTarget.ApplyTo(applied)
+	return admin.CompareUsers(atTarget, later.ApplyTo(atTarget)), nil
 }
 
 // laterSettings are the replicated settings of a state after records that it has not applied.

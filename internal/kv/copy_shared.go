@@ -42,7 +42,8 @@ func (s *Store) SharedDigest(setting func(name string) bool) (sum wal.Hash, err 
 	d := newDigester(context.Background(), 0, nil)
 	for _, section := range sharedSections {
 		err := fixedRows{snapshotOf(sn.sn)}.walkRange(scriptSectionRange(section), func(row, value []byte) error {
-			if !isSharedRow(row, setting) {
+			// Groups with the same users can have come to them by different changes.
+			if !isSharedRow(row, setting) || string(row) == string(layout.UserRow(layout.OverridesUser)) {
 				return nil
 			}
 			return d.add(row, value)

@@ -59,6 +59,7 @@ func dialClientPort(ctx context.Context, addr string) (net.Conn, error) {
 
 func (n *Node) gateChanged(g *backend.Gate) {
 	n.loaders.restricted.set(byReshard, g != nil)
+	n.users.IsolationChanged()
 	n.server.GateChanged()
 }
 

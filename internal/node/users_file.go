@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -24,7 +26,7 @@ const (
 // fileUser serves [admin.FileUser].
 func (n *Node) fileUser(ctx context.Context, req admin.FileUserRequest, _ func(admin.Event),
 ) (r admin.FileUserResult, err error) {
-	r.Rules = n.server.FileUsers()[req.Name]
+	r.Rules = n.fileLine(req.Name)
 	switch {
 	case !n.o.Client.ReplicatedUsers:
 		return r, admin.RefusedErrorf("replicated users are off: set client.replicated_users")
@@ -47,12 +49,18 @@ func (n *Node) fileUser(ctx context.Context, req admin.FileUserRequest, _ func(a
 	if err := n.o.ACLFile.RemoveUser(req.Name, r.Rules); err != nil {
 		return r, err
 	}
-	for tick := time.Tick(reloadPoll); n.server.FileUsers()[req.Name] != ""; <-tick {
+	for tick := time.Tick(reloadPoll); n.fileLine(req.Name) != ""; <-tick {
 		if ctx.Err() != nil {
 			return r, errors.New("client.acl_file was changed, but not reloaded; run replctl reload there")
 		}
 	}
 	return r, nil
+}
+
+// fileLine returns the rules that the ACL file has for a user, in force or not, or "".
+func (n *Node) fileLine(name string) string {
+	inForce, overridden := n.server.FileLines()
+	return inForce[name] + overridden[name]
 }
 
 // checkUserRules serves [admin.CheckUserRules].
@@ -72,5 +80,7 @@ func (n *Node) DiagnoseUsers(c *admin.Checkup) {
 	if n.server.FileUsers()["default"] == "" {
 		delete(c.Users, "default")
 	}
+	_, overridden := n.server.FileLines()
+	c.Overridden = slices.Sorted(maps.Keys(overridden))
 	c.Denied = n.server.DeniedSince(time.Now().Add(-time.Hour))
 }

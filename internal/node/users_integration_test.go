@@ -118,13 +118,13 @@ func testRollbackNamesUsers(t *testing.T) {
 	saved, err := admin.ListUsers.Run(t.Context(), lagged.api(), admin.None{}, nil)
 	requireNoError(t, err)
 
-	plan, err := lagged.promote(admin.PromoteRequest{ToLSN: target, Plan: true})
+	plan, err := lagged.promote(admin.PromoteRequest{ToLSN: target, Plan: true, FormerUsers: true})
 	requireNoError(t, err)
 	want := &admin.UserRollback{Revived: []string{"deleted"}, Reverted: []string{"rotated"}, Lost: []string{"added"}}
 	if !reflect.DeepEqual(plan.Moment.Users, want) || !strings.Contains(fmt.Sprint(plan.Notes), want.String()) {
 		t.Fatalf("users %+v, notes %q", plan.Moment.Users, plan.Notes)
 	}
-	_, err = lagged.promote(admin.PromoteRequest{ToLSN: target, AcceptCut: true})
+	_, err = lagged.promote(admin.PromoteRequest{ToLSN: target, AcceptCut: true, FormerUsers: true})
 	requireNoError(t, err)
 	if !strings.Contains(lagged.journal(), want.String()) {
 		t.Errorf("the journal does not name the users: %s", lagged.journal())

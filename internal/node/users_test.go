@@ -95,7 +95,7 @@ func testUserChangesRefused(t *testing.T) {
 	off.expect("ACL DELUSER shop", "-ERR clients cannot change ACL users: set client.replicated_users")
 	off.expect("AUTH shop s", "-WRONGPASS")
 
-	r, err := c.nodes["b"].changeUser(admin.UserChange{Name: "local", Delete: true, EvenIfHidden: true})
+	r, err := c.nodes["b"].changeUser(admin.UserChange{Name: "local", Delete: true, UseFile: true, EvenIfHidden: true})
 	requireNoError(t, err)
 	want := []admin.NodeUsers{{Node: "a", InFile: []string{"local"}}, {Node: "b"}, {Node: "c", Off: true}}
 	if !reflect.DeepEqual(r.Nodes, want) {

@@ -85,6 +85,8 @@ func (j *job) open(ctx context.Context) (err error) {
 		Force: o.Force, GiveUp: o.GiveUp, AnyUnreachable: o.GiveUp == nil,
 		TakeOver: o.TakeOver, Former: o.Former, Asked: time.Now(), Seen: map[string]wal.Position{},
 	}
+	// The later users of another cluster need the same consent as those at the target.
+	req.FormerUsers = o.FormerUsers || j.refusesCopiedUsers()
 	j.record.Request = req
 	if req.ToTime.After(req.Asked) {
 		req.ToTime = time.Time{} // all that exists is before it

@@ -157,6 +157,10 @@ func (r *stoppedRun) describe(g *stoppedGroup) error {
 	// Opening the group, or the check of the local copy, reports damage.
 	local, _ := g.dirs.Describe(g.dirs.Data, copies.Scan{Query: copies.QueryFor(*req)})
 	undone := rules.Append(req.Archived, local.Undone)
+	kept := rules.KeepUsers(*req, req.Archived)
+	if slices.Contains(req.Source, local.History) {
+		kept = rules.KeepUsers(*req, undone)
+	}
 	path := ACLFileOf(r.Process, g.config)
 	file, err := copies.ReadACLFile(path)
 	if err != nil {
@@ -164,12 +168,12 @@ func (r *stoppedRun) describe(g *stoppedGroup) error {
 	}
 	b := &admin.Branch{
 		Fork: g.result.Position.LSN, Writes: undone.Writes, LeftBehind: g.leftBehind,
-		Logins:   g.record.Content.Logins(undone, file),
+		Logins:   g.record.Content.Logins(undone, kept, file),
 		Settings: undone.Settings, StateVersion: undone.StateVersion,
 	}
 	g.result.Branch = b
 	if r.scope == WholeCluster {
-		if b.Logins.Archived, err = g.record.Content.Hidden(g.config.Node, file, nil); err != nil {
+		if b.Logins.Archived, err = g.record.Content.With(kept).Hidden(g.config.Node, file, nil); err != nil {
 			return err
 		}
 		r.hidden[path] = union(r.hidden[path], b.Logins.Archived)

@@ -6,11 +6,16 @@ import (
 	"repld/internal/operate/admin"
 )
 
-// checkCopiedUsers refuses to put the users of another cluster in place of the group's own.
-func (j *job) checkCopiedUsers(names []string) error {
+// refusesCopiedUsers reports whether the source is another cluster, whose users are not wanted.
+func (j *job) refusesCopiedUsers() bool {
 	// On a witness of a shard, only the process has the settings for clients.
 	removes := j.config.Client.RemoveCopied || j.o.Process.Client.RemoveCopied
-	if !removes || len(names) == 0 || j.source.Cluster == j.config.Cluster || j.o.KeepUsers {
+	return removes && j.source.Cluster != j.config.Cluster && !j.o.KeepUsers
+}
+
+// checkCopiedUsers refuses to put the users of another cluster in place of the group's own.
+func (j *job) checkCopiedUsers(names []string) error {
+	if len(names) == 0 || !j.refusesCopiedUsers() {
 		return nil
 	}
 	return admin.RefusedErrorf("nothing was restored, because %s would accept the logins "+

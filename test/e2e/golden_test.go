@@ -79,10 +79,14 @@ func TestGoldenKilled(t *testing.T) {
 // TestGoldenStates opens a node with every kind of row of a state version, and restores its
 // archive.
 func TestGoldenStates(t *testing.T) {
-	for _, version := range []string{"state3", "state4", "state5", "state6", "json", "users"} {
+	for _, version := range []string{"state3", "state4", "state5", "state6", "json", "users", "overrides"} {
 		g := unpackGolden(t, "../golden/"+version+"/")
 		g.replctl("verify a")
 		g.replctl("restore copy --config a.yml --as copy --latest")
+		if version == "users" { // the copy is to accept them
+			config := read(t, filepath.Join(g.dir, "copy.yml"))
+			g.writeConfig("copy", strings.Replace(config, "client: {", "client: {remove_copied_users: false, ", 1))
+		}
 		if version == "state6" { // only a standby has its replies saved
 			g.start("b")
 			g.start("w")

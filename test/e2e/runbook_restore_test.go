@@ -67,7 +67,7 @@ func undoFlush(s *site) {
 	a.redis("ACL SETUSER hired on '>secret'", "OK")
 	a.find(a.do(s.section("Find the time of the mistake").next("cart:1", "kept")), "clear: all keys")
 	plan := a.do(page.next())
-	a.find(plan, `(?s)use --keys.*STAY STOPPED.*with 4 writes.*would end: hired.*needs --force`)
+	a.find(plan, `(?s)use --keys.*STAY STOPPED.*with 4 writes.*would stay in force: hired.*needs --force`)
 	a.redis("DBSIZE", "2")
 
 	restore := page.next("104", a.find(plan, `--after (\d+)`))

@@ -60,11 +60,11 @@ func TestRotateUserOfInit(t *testing.T) {
 	}
 
 	install(original)
-	for _, args := range [][]string{{"doctor"}, rotate, append(rotate, "--finish")} {
-		replctlFails(t, a, "hides the replicated user app", args...)
+	if err := c.Connect(b.OverSocket(c.User("app"))).Ping(t.Context()).Err(); !redis.IsAuthError(err) {
+		t.Errorf("the old file has brought the old password back: %v", err)
 	}
-	replctlFails(t, a, "replctl user remove app", "doctor")
-	replctlFails(t, a, "still takes app from client.acl_file", "user", "remove", "app")
+	replctlFails(t, a, "replctl user remove app --use-file", "doctor")
+	repeatReplctl(t, a, "user", "remove", "app", "--use-file")
 	if out := repeatReplctl(t, a, "user", "list"); !strings.Contains(out, "no replicated users") {
 		t.Error(out)
 	}
@@ -107,6 +107,9 @@ func TestAddUserWithFolder(t *testing.T) {
 	a := c.Node("a")
 	runInInitFolder(t, c, "replctl user add billing --dir . --folder-only")
 	billing, app := c.User("billing"), c.User("app")
+	runInInitFolder(t, c, `replctl init staging a=127.0.0.1 --dir ../staging
+		REPLD_CONFIG=a/repld.yml replctl user add intern --dir ../staging 2>&1 | grep 'belongs to the cluster staging'
+		test ! -e ../staging/users/intern`)
 	replctlFails(t, a, "may have been revoked", "user", "add", "billing", "--dir", c.InitPath())
 	kept := c.InitPath("users", "billing", "password")
 	repeatReplctl(t, a, "user", "add", "billing", "--password-file", kept)

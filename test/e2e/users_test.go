@@ -144,7 +144,12 @@ func TestRotateAndRemoveUser(t *testing.T) {
 			t.Errorf("node %s serves the removed user", c.Nodes()[i].Name)
 		}
 	}
-	replctlFails(t, next, "still takes app from client.acl_file", "user", "remove", "app")
+	repeatReplctl(t, next, "user", "remove", "app")
+	for _, n := range c.Nodes() {
+		if err := c.Connect(n.OverSocket(c.User("app"))).Ping(t.Context()).Err(); !redis.IsAuthError(err) {
+			t.Errorf("the removed user of the ACL file on %s: %v", n.Name, err)
+		}
+	}
 }
 
 // replctl user changes all shards, reports where they differ, and makes them equal again.
@@ -174,6 +179,7 @@ func TestUsersOfShards(t *testing.T) {
 		shard.Addr = filepath.Join(filepath.Dir(a.Socket), g.Name+".sock")
 		cluster.Must(t, c.Connect(shard).Ping(t.Context()).Err())
 	}
+	repeatReplctl(t, a, "user", "remove", "app", "--use-file") // the import has removed it from g2
 	rotate := []string{"user", "rotate", "app", "--password-file", filepath.Join(dir, "new")}
 	replctlFails(t, a, "omit --group", append(rotate, "--group", "g1")...)
 	repeatReplctl(t, a, rotate...)

@@ -33,6 +33,10 @@
 // users/ holds a node and its archive with the rows and records of replicated users, also for
 // TestGoldenStates.
 //
+// overrides/ holds the same with users that override an ACL file. Its node was killed, so a start
+// relies on the marker of the newest segment. kept-users is the file of a restore, for
+// TestKeptUsers.
+//
 // reshard/ holds three clusters with the marks, the cursor and the node file of a finished and an
 // unfinished reshard, for TestGoldenReshard.
 //

@@ -7,6 +7,12 @@ func userTest(name string) []Layer {
 }
 
 var userMutants = []Mutant{
+	{Name: "old-file-hides-revocation", Rule: "R43", Critical: true, File: "internal/redis/acl/merge.go",
+		Find:    "	return !overridden && !o.Unknown\n",
+		Replace: "	return !overridden\n", Layers: userTest("TestOldFileBringsNoPasswordBack")},
+	{Name: "rollback-takes-users-back", Rule: "R43", Critical: true, File: "internal/group/epoch_writer.go",
+		Find:    "	carried = append(carried, users.Records()...)\n",
+		Replace: "", Layers: userTest("TestRollbackKeepsRevocations")},
 	{Name: "revocation-ignores-lease", Rule: "R14", Critical: true, File: "internal/group/users/authority.go",
 		Find:    "	t.granted[node] = a.o.Clock() + failover.Mono(LeaseLength)\n",
 		Replace: "", Layers: userTest("TestRevocationWaitsForLease")},

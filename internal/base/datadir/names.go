@@ -32,6 +32,8 @@ const (
 	Members           = "members"
 	Origin            = "origin"
 	Seen              = "seen"
+	Overrides         = "overrides"
+	KeptUsers         = "kept-users"
 	Token             = "token"
 	Log               = "wal"
 	State             = "state"

@@ -28,7 +28,6 @@ type State interface {
 // AuthorityOptions configure an [Authority].
 type AuthorityOptions struct {
 	Node
-	State State
 	// Cluster is the name of this node's cluster.
 	Cluster string
 	// RemoveCopied refuses and removes the users that a restore has copied to Cluster.
@@ -93,9 +92,21 @@ func (a *Authority) Opened() {
 	a.mu.term = t
 	a.mu.Unlock()
 	a.reportLostChanges(t)
+	a.installOwn(t)
 	select {
 	case a.opened <- struct{}{}:
 	default:
+	}
+}
+
+// installOwn gives this node the users of t, so that it admits no client under a line of its ACL
+// file whose override it has missed.
+func (a *Authority) installOwn(t *term) {
+	if !a.o.Enabled || a.o.Copying() {
+		return
+	}
+	if set, err := a.read(t); err == nil { // otherwise the first lease reports it
+		a.holder.install(set)
 	}
 }
 
@@ -110,7 +121,9 @@ func (a *Authority) reportLostChanges(t *term) {
 	if err != nil {
 		return // the first lease reports it
 	}
-	if r := admin.CompareUsers(now.Users, had.Users); r != nil {
+	present, _ := splitRows(now.Users)
+	former, _ := splitRows(had.Users)
+	if r := admin.CompareUsers(present, former); r != nil {
 		const msg = "the promotion has undone changes of replicated users"
 		a.o.Events.Record(events.Security, msg, slog.String("users", r.String()))
 		a.o.Logger.Warn(msg, "users", r.String())
@@ -177,7 +190,7 @@ func (a *Authority) read(t *term) (*userSet, error) {
 	}
 	refused, err := a.refusesStored(st) // before the rows, which go together with their mark
 	if err == nil && !refused {
-		set.Users, err = st.Users()
+		set.Users, err = st.UserRows()
 	}
 	if err != nil {
 		return nil, err
@@ -226,5 +239,6 @@ func (a *Authority) List(context.Context, admin.None, func(admin.Event)) (admin.
 	if err != nil {
 		return admin.UsersResult{}, err
 	}
-	return admin.UsersResult{Users: sortedUsers(set.Users), InFile: slices.Sorted(maps.Keys(a.o.Sessions.FileUsers()))}, nil
+	users, _ := splitRows(set.Users)
+	return admin.UsersResult{Users: sortedUsers(users), InFile: slices.Sorted(maps.Keys(a.o.Sessions.FileUsers()))}, nil
 }

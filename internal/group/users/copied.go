@@ -40,16 +40,17 @@ func (a *Authority) settleCopied(t *kv.Txn) (removed []string, err error) {
 		return nil, err
 	}
 	if a.o.RemoveCopied && cluster == a.o.Cluster {
-		users, err := t.Users()
+		rows, err := t.UserRows()
 		if err != nil {
 			return nil, err
 		}
-		removed = slices.Sorted(maps.Keys(users))
-	}
-	for _, name := range removed {
-		if err := t.DeleteUser(name); err != nil {
-			return nil, err
+		for _, name := range slices.Sorted(maps.Keys(rows)) { // the copy's ACL file is its own
+			if err := t.DeleteUser(name); err != nil {
+				return nil, err
+			}
 		}
+		users, _ := splitRows(rows)
+		removed = slices.Sorted(maps.Keys(users))
 	}
 	return removed, t.DropSetting(rules.CopiedUsersSetting)
 }

@@ -3,14 +3,26 @@
 // # Storage
 //
 // Each user is a row of the state (layout.SectionUser) with ACL rules whose passwords are hashes. A
-// change is an ordinary record, so users are in digests, snapshots, backups and the archive, and go
-// back with a restore or a point-in-time promotion. No flush removes them, and salvage does not
-// reapply them.
+// change is an ordinary record, so users are in digests, snapshots, backups and the archive. No
+// flush removes them. A restore or a point-in-time promotion writes the changes after its target
+// again, together with the start of its epoch (rules.KeptUsers).
 //
 // No node takes users from its own rows, because a standby may be behind by any amount. The active
 // ([Authority]) reads them from its applied state, and every node ([Holder]) gets them from there
-// under a lease. That includes the active itself, so a deposed one stops like any other node. None
-// of this is persisted: a process starts without users.
+// under a lease. That includes the active itself, so a deposed one stops like any other node. A
+// process starts without users.
+//
+// # Overrides
+//
+// A node's ACL file may be as old as the cluster. The record that changes or removes a user
+// therefore adds its name to one more row, and acl.Merge ignores the lines of those names (R43).
+// Release 0.9.0 takes that row for a disabled user, so it passes through such an active. A user that
+// only that release has changed is not in the row, and a line still hides it.
+//
+// The names come with the users, and each node stores them, so that the other users of its file need
+// no active. It asks for them at its start, in each epoch and after each new connection to a peer. A
+// node that has never learned them admits only the operator. A log-shipping standby and the target
+// of a reshard have no active to ask, and take the names from their own rows.
 //
 // # Copies
 //
@@ -55,7 +67,9 @@
 // Once a change has returned, no node accepts a login, starts a command or pushes a message under
 // the former definition, and no write of it commits. The active checks forwarded commands again,
 // because a standby can be paused after its own check. A node without a lease makes replicated
-// users wait, and then refuses them with a retryable error.
+// users wait, and then refuses them with a retryable error. The exception is a line of the ACL file on
+// a node that has not answered: it holds until that node reaches the active, and the result names
+// the node.
 //
 // # Assumptions
 //

@@ -43,6 +43,7 @@ func (n *testNode) newHolder() *Holder {
 			Sessions: n,
 			Peers:    n,
 		},
+		Isolated:    func() bool { return false },
 		EpochHolder: func() string { return "active" },
 		RoleChanged: func() <-chan struct{} { return nil },
 	})

@@ -3,6 +3,8 @@ package layout
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
+	"slices"
 
 	"repld/wal"
 )
@@ -13,6 +15,10 @@ import (
 //
 // The rules contain password hashes, so [WalkEffects] omits them.
 const SectionUser = 'u'
+
+// OverridesUser names the row of [SectionUser] that lists the users whose lines in an ACL file no
+// longer count. It is no user, but has the form of a disabled one for release 0.9.0.
+const OverridesUser = "repld:overrides"
 
 // UserRow returns the Pebble key of a replicated user.
 func UserRow(name string) []byte { return append([]byte{byte(RowScript), SectionUser}, name...) }
@@ -28,8 +34,12 @@ func (op Operation) CheckUser() error {
 	return nil
 }
 
-// ApplyToUsers changes users, which maps names to rules, as the record does.
-func ApplyToUsers(r wal.Record, users map[string]string) error {
+// UserChanges has the last rules of each row of [SectionUser] that some records have changed, by
+// name. They are "" for a deleted row.
+type UserChanges map[string]string
+
+// Add adds the changes of a later record.
+func (c UserChanges) Add(r wal.Record) error {
 	if r.Kind != wal.KindEffects2 {
 		return nil
 	}
@@ -43,12 +53,49 @@ func ApplyToUsers(r wal.Record, users map[string]string) error {
 		switch {
 		case !op.isUser():
 		case op.Kind == KindSet:
-			users[string(op.Key[2:])] = string(op.Value[1:])
+			c[string(op.Key[2:])] = string(op.Value[1:])
 		default:
-			delete(users, string(op.Key[2:]))
+			c[string(op.Key[2:])] = ""
 		}
 	}
 	return nil
+}
+
+// AddFrame adds the changes of the records of a later frame that follow an LSN.
+func (c UserChanges) AddFrame(f *wal.Frame, after wal.LSN) error {
+	return f.Each(func(r wal.Record) error {
+		if r.LSN <= after {
+			return nil
+		}
+		return c.Add(r)
+	})
+}
+
+// ApplyTo returns users, which maps names to rules, with the changes.
+func (c UserChanges) ApplyTo(users map[string]string) map[string]string {
+	after := map[string]string{}
+	maps.Copy(after, users)
+	maps.Copy(after, c)
+	maps.DeleteFunc(after, func(name, rules string) bool { return rules == "" || name == OverridesUser })
+	return after
+}
+
+// Records returns one record that makes the changes in any state, or none if there are none.
+func (c UserChanges) Records() []wal.Record {
+	if len(c) == 0 {
+		return nil
+	}
+	appendString := func(b, s []byte) []byte { return append(binary.AppendUvarint(b, uint64(len(s))), s...) }
+	b := binary.AppendUvarint(nil, uint64(len(c)))
+	for _, name := range slices.Sorted(maps.Keys(c)) {
+		if c[name] == "" {
+			b = appendString(append(b, KindDelete), UserRow(name))
+			continue
+		}
+		b = appendString(append(b, KindSet), UserRow(name))
+		b = appendString(b, append([]byte{0}, c[name]...))
+	}
+	return []wal.Record{{Kind: wal.KindEffects2, Payload: b}}
 }
 
 func (op Operation) isUser() bool {

@@ -46,7 +46,7 @@ func (f aclFile) withoutUser(name, rules string, save func(*aclfile.File) error)
 	file.Remove(name)
 	if err := save(file); err != nil {
 		return admin.RefusedErrorf("cannot change client.acl_file: %v; run replctl user adopt %s, "+
-			"remove its line on each node, and reload", err, name)
+			"and repeat the command", err, name)
 	}
 	return nil
 }

@@ -16,6 +16,8 @@ type Checkup struct {
 	Findings []Finding         `json:"findings,omitempty"` // problems local to this node
 	// Users has a fingerprint of each user of the ACL file. It is nil on a witness.
 	Users map[string]string `json:"users,omitzero"`
+	// Overridden names the further users of that file, whom the group has changed or removed.
+	Overridden []string `json:"overridden,omitempty"`
 	// Denied describes the commands that ACL rules have recently refused.
 	Denied []string `json:"denied,omitempty"`
 	// Unchecked describes what the node cannot check.

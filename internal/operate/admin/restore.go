@@ -19,6 +19,8 @@ type RestoreCommand struct {
 	Plan     bool     `json:"plan,omitempty"`
 	// KeepUsers accepts the replicated users of another cluster.
 	KeepUsers bool `json:"keep_users,omitempty"`
+	// FormerUsers takes the replicated users back to the target too.
+	FormerUsers bool `json:"former_users,omitempty"`
 	// NoDigest leaves the digest out of the result. It would read all rows.
 	NoDigest bool `json:"no_digest,omitempty"`
 	// Former has the peer addresses of the machines on which the cluster has run before, by host.
@@ -153,6 +155,8 @@ type RestoreRequest struct {
 	Counted  *CountedLog `json:"counted,omitempty"`
 	// Uncounted says why not all of those records could be read.
 	Uncounted string `json:"uncounted,omitempty"`
+	// FormerUsers gives up the changes of users after the target too.
+	FormerUsers bool `json:"former_users,omitempty"`
 	// AllUsers is set if no other group uses the ACL files, which may then be changed.
 	AllUsers bool `json:"all_users,omitempty"`
 }
@@ -164,6 +168,8 @@ type Changes struct {
 	Writes uint64 `json:"writes,omitempty"`
 	// Users has the replicated users that were changed, and whether they exist at the end.
 	Users map[string]bool `json:"users,omitempty"`
+	// Rules has the last rules of those that exist. Release 0.9.0 does not report them.
+	Rules map[string]string `json:"rules,omitempty"`
 	// CopiedFrom names the cluster from which a reshard began to copy.
 	CopiedFrom string `json:"copied_from,omitempty"`
 	// Settings names the replicated parameters that were set.
@@ -174,6 +180,7 @@ type Changes struct {
 
 // LoginChanges names the users that a restore affects.
 type LoginChanges struct {
+	Kept     []string `json:"kept,omitempty"`     // their changes after the target stay in force
 	Ended    []string `json:"ended,omitempty"`    // the copy lacks them
 	Returned []string `json:"returned,omitempty"` // they were removed after the target
 	Reverted []string `json:"reverted,omitempty"` // they get their earlier passwords and rights

@@ -277,6 +277,8 @@ type PromoteRequest struct {
 	Ago       string     `json:"ago,omitempty"`        // see [RestoreTarget]
 	// The operator's original target, if ToLSN was derived from it.
 	CutWhy string `json:"cut_why,omitempty"`
+	// Take the replicated users back to the target too.
+	FormerUsers bool `json:"former_users,omitempty"`
 	// Consent to quarantine all records after the target.
 	AcceptCut bool `json:"accept_cut,omitempty"`
 }

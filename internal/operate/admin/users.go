@@ -19,7 +19,8 @@ type User struct {
 // UsersResult lists the replicated users of a group, by name.
 type UsersResult struct {
 	Users []User `json:"users"`
-	// InFile names the users of the active's ACL file. They hide replicated users of the same name.
+	// InFile names the users of the active's ACL file that the group has not overridden. They hide
+	// replicated users of the same name.
 	InFile []string `json:"in_file,omitempty"`
 }
 
@@ -36,6 +37,8 @@ type UserChange struct {
 	Name   string   `json:"name"`
 	Rules  []string `json:"rules,omitempty"`
 	Delete bool     `json:"delete,omitempty"`
+	// UseFile, with Delete, puts the lines of the ACL files for this name in force again.
+	UseFile bool `json:"use_file,omitempty"`
 	// FromFile copies the user from the active's ACL file instead.
 	FromFile bool `json:"from_file,omitempty"`
 
@@ -44,6 +47,14 @@ type UserChange struct {
 	MustBeNew bool `json:"must_be_new,omitempty"`
 	// EvenIfHidden allows the change although the ACL file has a user of this name.
 	EvenIfHidden bool `json:"even_if_hidden,omitempty"`
+}
+
+// IsEmpty reports whether c at most creates a disabled user, as a query of the nodes does.
+func (c UserChange) IsEmpty() bool { return !c.Delete && !c.FromFile && len(c.Rules) == 0 }
+
+// OnlyDeletes reports whether each change deletes a user.
+func (r ChangeUsersRequest) OnlyDeletes() bool {
+	return !slices.ContainsFunc(r.Changes, func(c UserChange) bool { return !c.Delete })
 }
 
 // ChangeUsersResult is the result of a [ChangeUsersRequest].

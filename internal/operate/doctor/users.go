@@ -38,17 +38,27 @@ func (e *diagnosis) differingUsers(key string) string {
 	return " (" + strings.Join(parts, "; ") + ")"
 }
 
-// HiddenUsers reports the replicated users in whose place a node uses its ACL file. An old file
-// brings back a former password in this way.
+// HiddenUsers reports the lines of ACL files that the group has overridden, and those that hide a
+// replicated user which only an earlier release has changed. Such a line can bring back a former
+// password.
 func HiddenUsers(replicated []admin.User, all []admin.Checkup) (found []admin.Finding) {
 	for _, c := range all {
+		for _, name := range c.Overridden {
+			found = append(found, admin.Finding{
+				Node: c.Node, Subject: "users",
+				Message: "the line of " + name + " in client.acl_file has no effect, because the " +
+					"cluster has changed or removed that user",
+				Fix: "remove the line, then: " + reloadCommand + "; only if every node's file has a " +
+					"password that is to work: replctl user remove " + name + " --use-file",
+			})
+		}
 		for _, u := range replicated {
 			if c.Users[u.Name] != "" {
 				found = append(found, admin.Finding{
 					Node: c.Node, Subject: "users",
 					Message: "client.acl_file hides the replicated user " + u.Name,
 					Fix: "if the file has the right password, as in a copy of another cluster: " +
-						"replctl user remove " + u.Name + "; if the user was rotated or adopted " +
+						"replctl user remove " + u.Name + " --use-file; if the user was rotated or adopted " +
 						"in this cluster, remove its line, then: " + reloadCommand,
 				})
 			}

@@ -5,6 +5,6 @@
 // then each node removes its line. Both definitions are equal meanwhile, so no client notices, and
 // an interrupted rotation can be repeated.
 //
-// The file keeps its precedence, because a node that reaches no active could not know that a
-// replicated user overrides it.
+// The stored definition overrides the lines at once. They are removed all the same, because release
+// 0.9.0 gives them precedence.
 package userchange

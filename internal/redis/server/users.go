@@ -34,7 +34,20 @@ type userLists struct {
 	file       atomic.Pointer[acl.List]
 	replicated atomic.Pointer[acl.List]             // also those that this node does not admit
 	admitted   atomic.Pointer[acl.List]             // those who can log in here
+	overrides  atomic.Pointer[acl.Overrides]        // nil for none
 	granted    atomic.Pointer[map[string]time.Time] // see grantedAt
+}
+
+func (u *userLists) currentOverrides() acl.Overrides {
+	if o := u.overrides.Load(); o != nil {
+		return *o
+	}
+	return acl.Overrides{}
+}
+
+// isFromFile reports whether the ACL file decides who logs in under a name.
+func (u *userLists) isFromFile(name string) bool {
+	return u.currentOverrides().InForce(u.file.Load(), name)
 }
 
 // grantedAt returns when a user has got its present rights, or zero if it has always had them.
@@ -88,6 +101,11 @@ func (s *Server) SetReplicatedUsers(stored map[string]string) (closed int) {
 	})
 }
 
+// SetOverrides is like [Server.SetACL] for the lines of that file that do not count.
+func (s *Server) SetOverrides(o acl.Overrides) (closed int) {
+	return s.changeUsers(func() { s.users.overrides.Store(&o) })
+}
+
 // changeUsers calls store, which replaces one list, and closes the connections that this affects.
 func (s *Server) changeUsers(store func()) (closed int) {
 	u := &s.users
@@ -97,7 +115,7 @@ func (s *Server) changeUsers(store func()) (closed int) {
 	store()
 	admitted := u.file.Load()
 	if s.opts.ReplicatedUsers {
-		admitted = acl.Merge(admitted, u.replicated.Load())
+		admitted = acl.Merge(admitted, u.replicated.Load(), u.currentOverrides())
 	}
 	u.admit(admitted)
 	defaultChanged := hadDefault != (admitted.Get("default") != nil)
@@ -141,15 +159,27 @@ func (s *Server) EditUser(name, stored string, rules []string) (string, error) {
 	return acl.Edit(s.shared.Table, name, stored, rules)
 }
 
-// FileUsers returns the users of the ACL file by name, each as the rules of a replicated user.
+// FileUsers returns the users of the ACL file by name, each as the rules of a replicated user. It
+// leaves out those that are known to be overridden.
 func (s *Server) FileUsers() map[string]string {
-	rules := map[string]string{}
+	inForce, _ := s.FileLines()
+	return inForce
+}
+
+// FileLines returns the result of [Server.FileUsers], and the users that it leaves out.
+func (s *Server) FileLines() (inForce, overridden map[string]string) {
+	inForce, overridden = map[string]string{}, map[string]string{}
+	known := acl.Overrides{Names: s.users.currentOverrides().Names}
 	if file := s.users.file.Load(); file != nil {
 		for name, u := range file.Users {
-			rules[name] = u.StoredRules()
+			if known.InForce(file, name) {
+				inForce[name] = u.StoredRules()
+			} else {
+				overridden[name] = u.StoredRules()
+			}
 		}
 	}
-	return rules
+	return inForce, overridden
 }
 
 // CountLogins returns how many clients are logged in as one of the named users, by user and by the

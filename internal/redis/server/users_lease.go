@@ -77,7 +77,7 @@ func (id *identity) awaitConfirmed() bool {
 
 // mayBeReplicated reports whether a login with this name depends on the replicated users.
 func (s *Server) mayBeReplicated(name []byte) bool {
-	return s.opts.ReplicatedUsers && string(name) != "default" && s.users.file.Load().Get(string(name)) == nil
+	return s.opts.ReplicatedUsers && string(name) != "default" && !s.users.isFromFile(string(name))
 }
 
 // mustAwaitLease reports whether the rest of the batch needs a lease that the node lacks. It ends
@@ -189,7 +189,7 @@ func (h commandHost) ChangeUsers(names, rules []string) (changed int, err error)
 		return 0, resp.Errorf("ERR", "clients cannot change ACL users: set client.replicated_users, or edit client.acl_file and run replctl reload")
 	}
 	for _, name := range names {
-		if s.srv.users.file.Load().Get(name) != nil {
+		if s.srv.users.isFromFile(name) {
 			return 0, resp.Errorf("ERR", "user %s is defined in client.acl_file, which clients cannot change", name)
 		}
 	}

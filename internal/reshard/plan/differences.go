@@ -89,8 +89,8 @@ func (c *comparison) logins(source, target protocol.GroupState) {
 		switch {
 		case slices.Contains(source.Logins.File, name):
 		case source.Service != nil && slices.Contains(source.Service.ReplicatedUsers, name):
-			c.notef("the ACL file of %[1]s hides the replicated user %[2]s, so only the password "+
-				"in that file will work: remove its line on each node of %[1]s, and reload",
+			c.notef("the ACL file of %[1]s hides the replicated user %[2]s, unless this release has "+
+				"changed that user: remove its line on each node of %[1]s, and reload",
 				c.to, name)
 		default:
 			c.notef(onlyIn, name, c.to, c.from)

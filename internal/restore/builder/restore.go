@@ -291,7 +291,7 @@ func (r *restorer) stateOptions() recovery.Options {
 func (r *restorer) listUsers() error {
 	users, err := r.state.Users()
 	if r.result.Users = slices.Sorted(maps.Keys(users)); len(users) > 0 {
-		r.Progress("the copy brings back the replicated users "+strings.Join(r.result.Users, ", "), 0)
+		r.Progress("the copy has the replicated users "+strings.Join(r.result.Users, ", "), 0)
 	}
 	return err
 }

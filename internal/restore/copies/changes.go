@@ -76,7 +76,13 @@ func addOperation(c *admin.Changes, op layout.Operation) {
 		if c.Users == nil {
 			c.Users = map[string]bool{}
 		}
-		c.Users[string(name)] = set
+		if c.Rules == nil {
+			c.Rules = map[string]string{}
+		}
+		c.Users[string(name)], c.Rules[string(name)] = set, ""
+		if set {
+			c.Rules[string(name)] = string(op.Value[1:]) // after the version
+		}
 	}
 	if name, ok := bytes.CutPrefix(op.Key, layout.SettingRow("")); ok {
 		if parameter := parameterOf(string(name)); parameter != "" && !slices.Contains(c.Settings, parameter) {

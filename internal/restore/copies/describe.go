@@ -86,6 +86,7 @@ func (s Scan) resume(history string) (known rules.Copy, upTo wal.LSN) {
 	case e != nil && e.Copy.History == history && reflect.DeepEqual(e.Query, s.Query):
 		known = e.Copy
 		known.Undone.Users = maps.Clone(known.Undone.Users)
+		known.Undone.Rules = maps.Clone(known.Undone.Rules)
 		known.Undone.Settings = slices.Clone(known.Undone.Settings)
 		return known, known.End.LSN
 	case slices.Contains(s.Counted, history):

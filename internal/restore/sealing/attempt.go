@@ -290,6 +290,9 @@ func (a *attempt) commit(b admin.Branch) error {
 	if err := recovery.GrantEpochs(a.o.FS, dir, a.self.Node, a.facts.End.Epoch, b.Epoch); err != nil {
 		return err
 	}
+	if err := a.facts.KeptUsers().Write(a.o.FS, dir); err != nil {
+		return err
+	}
 	a.record.Admitted = true
 	a.record.Replaces = b.Replaces
 	a.record.Branch = &b

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 )
 
@@ -20,12 +21,15 @@ const UnarchivedReason = "given up by a restore, and not archived yet"
 func Append(first, second admin.Changes) admin.Changes {
 	sum := admin.Changes{
 		End: cmp.Or(second.End, first.End), Writes: first.Writes + second.Writes,
-		Users: map[string]bool{}, CopiedFrom: cmp.Or(first.CopiedFrom, second.CopiedFrom),
+		Users: map[string]bool{}, Rules: map[string]string{}, CopiedFrom: cmp.Or(first.CopiedFrom, second.CopiedFrom),
 		Settings:     sortedSet(first.Settings, second.Settings),
 		StateVersion: max(first.StateVersion, second.StateVersion),
 	}
-	maps.Copy(sum.Users, first.Users)
-	maps.Copy(sum.Users, second.Users)
+	for _, part := range []admin.Changes{first, second} {
+		for name, exists := range part.Users {
+			sum.Users[name], sum.Rules[name] = exists, part.Rules[name]
+		}
+	}
 	return sum
 }
 
@@ -36,11 +40,15 @@ type ACLFile struct {
 	Unwritable string   `json:"unwritable,omitempty"` // why it cannot be changed
 }
 
-// Logins returns what undoing some changes does to the users of a node.
-func (c Content) Logins(undone admin.Changes, file ACLFile) (l admin.LoginChanges) {
+// Logins returns what undoing some changes, except those that are kept, does to the users of a node.
+func (c Content) Logins(undone admin.Changes, kept layout.UserChanges, file ACLFile) (l admin.LoginChanges) {
 	for _, name := range sortedSet(slices.Collect(maps.Keys(undone.Users)), file.Replicated) {
 		exists, changed := undone.Users[name]
+		_, isKept := kept[name]
 		switch restored := slices.Contains(c.Users, name); {
+		case name == layout.OverridesUser:
+		case isKept:
+			l.Kept = append(l.Kept, name)
 		case restored && !changed:
 		case restored && exists:
 			l.Reverted = append(l.Reverted, name)
@@ -119,7 +127,7 @@ func (d *decision) checkEffects() error {
 	if d.History == "" {
 		return nil
 	}
-	d.branch.Logins = d.Content.Logins(undone, d.machine(d.Coordinator).ACLFile)
+	d.branch.Logins = d.Content.Logins(undone, d.KeptUsers().Changes, d.machine(d.Coordinator).ACLFile)
 	return cmp.Or(d.Content.CheckServed(undone), d.checkACLFiles())
 }
 
@@ -137,7 +145,7 @@ func (d *decision) checkACLFiles() error {
 		}
 	}
 	for _, m := range d.Machines {
-		hidden, err := d.Content.Hidden(m.Node, m.ACLFile, keep)
+		hidden, err := d.Content.With(d.KeptUsers().Changes).Hidden(m.Node, m.ACLFile, keep)
 		if err != nil {
 			return err
 		}

@@ -15,7 +15,7 @@ func TestLoginsNameEveryChange(t *testing.T) {
 	undone := admin.Changes{Users: map[string]bool{
 		"fired": false, "rotated": true, "hired": true, "temporary": false, "adopted": true,
 	}}
-	got := restored.Logins(undone, ACLFile{Users: []string{"adopted"}, Replicated: []string{"app", "same"}})
+	got := restored.Logins(undone, nil, ACLFile{Users: []string{"adopted"}, Replicated: []string{"app", "same"}})
 	want := admin.LoginChanges{
 		Ended: []string{"app", "hired"}, Returned: []string{"fired"}, Reverted: []string{"rotated"},
 	}
@@ -66,5 +66,26 @@ func TestWritesOfTwoHistoriesAreCounted(t *testing.T) {
 	f.Machines[2].Copies[0].Undone.Writes = 5
 	if b, err := Decide(*f); err != nil || b.Writes != 25 {
 		t.Errorf("counts %d writes: %v", b.Writes, err)
+	}
+}
+
+// R43
+func TestRestoreKeepsLaterChangesOfUsers(t *testing.T) {
+	archived := admin.Changes{
+		Users: map[string]bool{"rotated": true, "removed": true, "unknown": true},
+		Rules: map[string]string{"rotated": "on #1", "removed": "on #1", "unknown": "on #1"},
+	}
+	logged := admin.Changes{
+		Users: map[string]bool{"rotated": true, "removed": false, "unknown": true},
+		Rules: map[string]string{"rotated": "on #2"}, // release 0.9.0 reports none
+	}
+	undone := Append(archived, logged)
+	kept := KeepUsers(admin.RestoreRequest{}, undone)
+	logins := Content{Users: []string{"removed", "rotated", "unknown"}}.Logins(undone, kept, ACLFile{})
+	if got := fmt.Sprint(kept, logins.Kept, logins.Reverted); got != "map[removed: rotated:on #2] [removed rotated] [unknown]" {
+		t.Error(got)
+	}
+	if kept := KeepUsers(admin.RestoreRequest{FormerUsers: true}, undone); len(kept) > 0 {
+		t.Errorf("with --former-users: %v", kept)
 	}
 }

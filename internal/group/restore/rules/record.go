@@ -20,7 +20,7 @@ import (
 // RecordFile is the name of the [Record] in the data directory of a restored group.
 const RecordFile = datadir.RestoreRecord
 
-const maxRecordBytes = 1 << 20
+const maxRecordBytes = 4 << 20
 
 // Record belongs to a restored copy. Release 0.4.0 wrote neither Request nor Branch.
 type Record struct {

@@ -1,0 +1,104 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"repld/internal/operate/admin"
+	"repld/internal/redis/server"
+	"repld/test/support/bubble"
+)
+
+// withOldFile gives each node a file with passwords that the tests revoke.
+func withOldFile(name string, o *Options) {
+	withUsers(name, o)
+	o.Client.ACL, _ = server.ParseACL("user app on >old " + allRights + "\nuser gone on >old " + allRights +
+		"\nuser exporter on >e +info")
+}
+
+func revokeOldFile(t *testing.T, m *testNode) {
+	t.Helper()
+	for _, c := range []admin.UserChange{
+		{Name: "app", FromFile: true, EvenIfHidden: true},
+		{Name: "app", Rules: []string{"resetpass", ">new"}},
+		{Name: "gone", Delete: true, EvenIfHidden: true},
+	} {
+		_, err := m.changeUser(c)
+		requireNoError(t, err)
+	}
+}
+
+func (m *testNode) expectLogins(replies map[string]string) {
+	m.t.Helper()
+	for login, want := range replies {
+		m.connect().expect("AUTH "+login, want)
+	}
+}
+
+var afterRevocation = map[string]string{
+	"app old": "-WRONGPASS", "gone old": "-WRONGPASS", "app new": "+OK", "exporter e": "+OK",
+}
+
+// R43
+func TestOldFileBringsNoPasswordBack(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startThreeNodes(t, withOldFile)
+		adopted := c.nodes["b"].login("app", "old")
+		_, err := c.nodes["a"].changeUser(admin.UserChange{Name: "app", FromFile: true, EvenIfHidden: true})
+		requireNoError(t, err)
+		adopted.expect("SET k 1", "+OK")
+		revokeOldFile(t, c.nodes["a"])
+		adopted.expectClosed()
+		for _, m := range c.nodes {
+			m.expectLogins(afterRevocation)
+		}
+
+		// Without an active, b knows which lines count, and the rebuilt c admits only the operator.
+		c.stop("a")
+		c.stop("b")
+		c.stop("c")
+		c.disks["c"] = vfs.NewMem()
+		c.start("b", "c")
+		c.nodes["b"].expectLogins(map[string]string{"app old": "-MASTERDOWN", "gone old": "-MASTERDOWN", "exporter e": "+OK"})
+		c.nodes["c"].expectLogins(map[string]string{"app old": "-MASTERDOWN", "exporter e": "-MASTERDOWN"})
+		c.nodes["c"].connect().expect("ACL WHOAMI", "default")
+		c.start("a")
+		until(t, func() error { _, err := c.nodes["a"].promote(admin.PromoteRequest{}); return err })
+		c.waitSettled("a")
+		c.nodes["c"].expectLogins(afterRevocation)
+
+		_, err = c.nodes["a"].changeUser(admin.UserChange{Name: "gone", Delete: true, UseFile: true})
+		requireNoError(t, err)
+		c.nodes["c"].login("gone", "old")
+	})
+}
+
+// R43: no session of a replicated user makes this node ask.
+func TestReturningNodeLearnsOfRevocation(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startThreeNodes(t, withOldFile)
+		c.stop("c")
+		revokeOldFile(t, c.nodes["a"])
+		c.start("c")
+		time.Sleep(2 * time.Second)
+		c.nodes["c"].connect().expect("AUTH gone old", "-WRONGPASS")
+	})
+}
+
+// R43
+func TestRollbackKeepsRevocations(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startThreeNodes(t, func(name string, o *Options) { withOldFile(name, o); laggedC(name, o) })
+		target := c.nodes["a"].logEnd().LSN
+		revokeOldFile(t, c.nodes["a"])
+		c.waitSettled("a")
+		_, err := c.nodes["c"].promote(admin.PromoteRequest{ToLSN: target, AcceptCut: true})
+		requireNoError(t, err)
+		c.waitSettled("c")
+		for _, m := range c.nodes {
+			m.expectLogins(afterRevocation)
+		}
+	})
+}
