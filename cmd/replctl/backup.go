@@ -149,7 +149,8 @@ can be restored at once, but has no digest and does not count for expiry until t
 		},
 	}
 	cmd.Flags().BoolVar(&digest, "digest", false, "wait for the check of all rows, and print their digest (default: only with JSON or YAML output)")
-	cmd.Flags().StringVar(&req.Note, "note", "", "label to identify the backup; with "+archive.NoteScheduled+", archive.retain applies to it")
+	cmd.Flags().StringVar(&req.Note, "note", "",
+		"label to identify the backup; with "+archive.NoteScheduled+", archive.retain applies to it")
 	cmd.Flags().BoolVar(&req.Protect, "protect", false, "keep the backup, and the log after it, until replctl backup protect --remove")
 	cmd.Flags().BoolVar(&req.AllowDataLoss, "allow-data-loss", false,
 		"make restores follow this node, although it lacks archived records or a sound copy")

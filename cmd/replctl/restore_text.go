@@ -98,7 +98,7 @@ func (r restoreReport) write(w io.Writer) {
 	namesText(w, "WARNING: an earlier restore has disabled logins that this copy lacks: %s\n"+
 		"  to bring them back, uncomment their lines in the ACL file of every data node", r.DisabledUsers)
 	namesText(w, "logins taken from the folder: the operator's password, %s\n"+
-		"  repeat any removal or change of password since the folder was saved", r.FileUsers)
+		"  repeat any edit of these since the folder was saved; changes by replctl user stay in force", r.FileUsers)
 	r.writeMistakeSpread(w)
 	r.writeSalvage(w)
 	r.writeNextStep(w)

@@ -121,7 +121,8 @@ func TestScheduleKeepsManualBackupWithoutItsLog(t *testing.T) {
 	if _, err := a.VerifiedReplayPath(ctx, chunks, at, at.LSN, 0); err != nil {
 		t.Errorf("the backup cannot be restored: %v", err)
 	}
-	if older, err := a.OlderThan(ctx, all[2].ID, 6, 0, nil); err != nil || !slices.Equal(older.Manual, []string{all[0].ID}) {
+	older, err := a.OlderThan(ctx, all[2].ID, 6, 0, nil)
+	if err != nil || !slices.Equal(older.Manual, []string{all[0].ID}) {
 		t.Errorf("a purge would be told %+v, %v", older, err)
 	}
 	out, err = a.Expire(ctx, RetentionPolicy{Keep: 1, Grace: -1})

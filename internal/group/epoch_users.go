@@ -7,8 +7,8 @@ import (
 	"repld/wal"
 )
 
-// A rollback gives up records, but keeps their changes of users. These follow the epoch-start record
-// in its frame, so each node that has the epoch has them too (R43).
+// A rollback gives up records, but keeps their changes of users. These follow the epoch-start
+// record in its frame, so each node that has the epoch has them too (R43).
 
 // keptUsers returns the changes of users that a point-in-time promotion or a restore would undo.
 // Call it before the log is truncated.

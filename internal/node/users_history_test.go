@@ -57,7 +57,7 @@ func TestNoCommandShowsPastValuesWithoutTheRight(t *testing.T) {
 				for _, args := range arguments {
 					c, command := a.login(user, "pw"), strings.ReplaceAll(name, "|", " ")+" "+args
 					c.send(command + "\r\nQUIT")
-					_ = c.conn.SetReadDeadline(time.Now().Add(50 * time.Millisecond)) // it may block
+					_ = c.conn.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
 					if reply, _ := io.ReadAll(c.in); strings.Contains(string(reply), pastValue) {
 						t.Fatalf("%s gets %q for %s", user, reply, command)
 					}

@@ -13,8 +13,8 @@ import (
 func TestKeptUsers(t *testing.T) {
 	k, err := rules.ReadKeptUsers(vfs.Default, "overrides")
 	must(t, err)
-	overrides := k.Changes[layout.OverridesUser]
-	if k.After.LSN != 2 || overrides != "off &added ~removed ~rotated" || !strings.HasPrefix(k.Changes["rotated"], "on #") {
+	overrides, rotated := k.Changes[layout.OverridesUser], k.Changes["rotated"]
+	if k.After.LSN != 2 || overrides != "off &added ~removed ~rotated" || !strings.HasPrefix(rotated, "on #") {
 		t.Errorf("%+v", k)
 	}
 }

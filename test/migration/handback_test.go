@@ -77,8 +77,9 @@ func TestHandBack(t *testing.T) {
 	end := startCounter(t, a.Redis())
 	must("handed back", url, "--hand-back")
 	acked, _ := end()
-	// After the cut-over and the hand-back. Both fail, because this Redis has no configuration file.
-	if got := old.InfoMap(ctx, "commandstats").Item("Commandstats", "cmdstat_config|rewrite"); !strings.HasPrefix(got, "calls=2,") {
+	// After the cut-over and the hand-back. Both fail, as this Redis has no configuration file.
+	got := old.InfoMap(ctx, "commandstats").Item("Commandstats", "cmdstat_config|rewrite")
+	if !strings.HasPrefix(got, "calls=2,") {
 		t.Errorf("CONFIG REWRITE: %q", got)
 	}
 	if out, err := replctl(t, a, "status"); !strings.Contains(out, "handed back") || !strings.Contains(fmt.Sprint(err), "exit status 3") {

@@ -19,7 +19,7 @@ var operatorMutants = []Mutant{
 		Find:    "return errors.Is(err, ErrHistory), nil",
 		Replace: "return false, nil", Layers: layers(archiveTests.only("TestExpireKeepsCurrentHistory"))},
 	{Name: "expire-trusts-newest-backup", Rule: "R23", Critical: true, File: "internal/archive/expire.go",
-		Find:    "if len(e.expired)+len(e.damaged) > 0 {",
+		Find:    "if len(e.expired)+len(e.manual)+len(e.damaged) > 0 {",
 		Replace: "if false {", Layers: layers(archiveTests.only("TestExpireReadsNewestBackup"))},
 	{Name: "reseed-drops-state-first", Rule: "R23", Critical: true, File: "internal/group/archiving/reseed_active.go",
 		Find:    "s.request.Store(r)",

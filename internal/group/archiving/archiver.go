@@ -446,7 +446,9 @@ func (a *Archiver) recordBackups(all ...archive.Backup) {
 	for _, b := range all {
 		last := a.mu.last.Created
 		if !b.IsRejected() && b.Created.Before(limit) && (b.Created.After(last) || last.After(limit)) {
-			a.mu.last = admin.LastBackup{Node: b.Node, LSN: b.Position.LSN, Created: b.Created, Early: b.Note == archive.NoteEarly}
+			a.mu.last = admin.LastBackup{
+				Node: b.Node, LSN: b.Position.LSN, Created: b.Created, Early: b.Note == archive.NoteEarly,
+			}
 		}
 	}
 }

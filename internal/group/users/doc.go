@@ -16,13 +16,13 @@
 //
 // A node's ACL file may be as old as the cluster. The record that changes or removes a user
 // therefore adds its name to one more row, and acl.Merge ignores the lines of those names (R43).
-// Release 0.9.0 takes that row for a disabled user, so it passes through such an active. A user that
-// only that release has changed is not in the row, and a line still hides it.
+// Release 0.9.0 takes that row for a disabled user, so it passes through such an active. A user
+// that only that release has changed is not in the row, and a line still hides it.
 //
-// The names come with the users, and each node stores them, so that the other users of its file need
-// no active. It asks for them at its start, in each epoch and after each new connection to a peer. A
-// node that has never learned them admits only the operator. A log-shipping standby and the target
-// of a reshard have no active to ask, and take the names from their own rows.
+// The names come with the users, and each node stores them, so that the other users of its file
+// need no active. It asks for them at its start, in each epoch and after each new connection to a
+// peer. A node that has never learned them admits only the operator. A log-shipping standby and the
+// target of a reshard have no active to ask, and take the names from their own rows.
 //
 // # Copies
 //
@@ -67,9 +67,9 @@
 // Once a change has returned, no node accepts a login, starts a command or pushes a message under
 // the former definition, and no write of it commits. The active checks forwarded commands again,
 // because a standby can be paused after its own check. A node without a lease makes replicated
-// users wait, and then refuses them with a retryable error. The exception is a line of the ACL file on
-// a node that has not answered: it holds until that node reaches the active, and the result names
-// the node.
+// users wait, and then refuses them with a retryable error. The exception is a line of the ACL file
+// on a node that has not answered: it holds until that node reaches the active, and the result
+// names the node.
 //
 // # Assumptions
 //

@@ -9,7 +9,6 @@ import (
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/base/envelope"
-	"repld/internal/redis/acl"
 )
 
 // This file has what a [Holder] knows about the overridden lines of its ACL file. It keeps their
@@ -40,8 +39,12 @@ func (h *Holder) Recover(blank bool) {
 	if err != nil && !blank {
 		h.o.Logger.Warn("only the operator can log in until the active has confirmed the users", "error", err)
 	}
-	h.overrides = acl.Overrides{Names: names, Unknown: unknown || err != nil}
-	h.o.Sessions.SetOverrides(h.overrides)
+	if h.unlearned = unknown || err != nil; h.unlearned {
+		h.o.Sessions.AwaitOverrides()
+		return
+	}
+	h.overridden = names
+	h.o.Sessions.SetOverrides(names)
 }
 
 func (h *Holder) readOverrides() ([]string, error) {
@@ -70,9 +73,9 @@ func (h *Holder) setOverridesLocked(names []string) {
 	if !h.o.Enabled {
 		return
 	}
-	if was := h.overrides; was.Unknown || !slices.Equal(was.Names, names) {
-		h.overrides = acl.Overrides{Names: names}
-		h.o.Sessions.SetOverrides(h.overrides)
+	if h.unlearned || !slices.Equal(h.overridden, names) {
+		h.overridden, h.unlearned = names, false
+		h.o.Sessions.SetOverrides(names)
 		h.unsaved = true
 	}
 	if !h.unsaved {
@@ -97,7 +100,7 @@ func (h *Holder) followOwnRows() {
 	h.installing.Lock()
 	defer h.installing.Unlock()
 	if names, err := h.storedOverrides(); err == nil { // otherwise the state is being replaced
-		names = append(names, h.overrides.Names...)
+		names = append(names, h.overridden...)
 		slices.Sort(names)
 		h.setOverridesLocked(slices.Compact(names))
 	}

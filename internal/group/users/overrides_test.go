@@ -102,8 +102,8 @@ var modelEvents = map[string]func(*world){
 	"remove the line": func(w *world) { w.line = "" },
 }
 
-// R43: after any history, a node with any file admits exactly what the last command has left. Without
-// one, it admits what release 0.9.0 did.
+// R43: after any history, a node with any file admits exactly what the last command has left.
+// Without one, it admits what release 0.9.0 did.
 func TestEveryHistoryOfAUser(t *testing.T) {
 	earlier := map[string]string{"app": fmt.Sprintf("on #%x resetchannels -@all", sha256.Sum256([]byte("earlier")))}
 	seen := map[string]bool{}

@@ -25,8 +25,8 @@ func (o Overrides) InForce(file *List, name string) bool {
 	return !overridden && !o.Unknown
 }
 
-// Merge returns who can log in: the users whose lines are in force, followed by the replicated users
-// that those do not hide. Either list may be nil.
+// Merge returns who can log in: the users whose lines are in force, followed by the replicated
+// users that those do not hide. Either list may be nil.
 func Merge(file, replicated *List, o Overrides) *List {
 	if file == nil && replicated == nil {
 		return nil

@@ -101,9 +101,14 @@ func (s *Server) SetReplicatedUsers(stored map[string]string) (closed int) {
 	})
 }
 
-// SetOverrides is like [Server.SetACL] for the lines of that file that do not count.
-func (s *Server) SetOverrides(o acl.Overrides) (closed int) {
-	return s.changeUsers(func() { s.users.overrides.Store(&o) })
+// SetOverrides is like [Server.SetACL] for the sorted names whose lines in that file do not count.
+func (s *Server) SetOverrides(names []string) {
+	s.changeUsers(func() { s.users.overrides.Store(&acl.Overrides{Names: names}) })
+}
+
+// AwaitOverrides admits only the operator from the ACL file, until [Server.SetOverrides].
+func (s *Server) AwaitOverrides() {
+	s.changeUsers(func() { s.users.overrides.Store(&acl.Overrides{Unknown: true}) })
 }
 
 // changeUsers calls store, which replaces one list, and closes the connections that this affects.

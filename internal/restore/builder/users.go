@@ -8,7 +8,7 @@ import (
 // markCopiedUsers appends [rules.CopiedUsersSetting], if the state has users. The first
 // promotion applies it. Until then, the state keeps the position and the digest of the target.
 func (r *restorer) markCopiedUsers(log *wal.Log) error {
-	stored, err := r.state.Users()
+	stored, err := r.state.UserRows()
 	if err != nil || len(stored) == 0 {
 		return err
 	}

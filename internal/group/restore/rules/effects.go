@@ -40,7 +40,8 @@ type ACLFile struct {
 	Unwritable string   `json:"unwritable,omitempty"` // why it cannot be changed
 }
 
-// Logins returns what undoing some changes, except those that are kept, does to the users of a node.
+// Logins returns what undoing some changes, except those that are kept, does to the users of a
+// node.
 func (c Content) Logins(undone admin.Changes, kept layout.UserChanges, file ACLFile) (l admin.LoginChanges) {
 	for _, name := range sortedSet(slices.Collect(maps.Keys(undone.Users)), file.Replicated) {
 		exists, changed := undone.Users[name]

@@ -82,7 +82,8 @@ func TestRestoreKeepsLaterChangesOfUsers(t *testing.T) {
 	undone := Append(archived, logged)
 	kept := KeepUsers(admin.RestoreRequest{}, undone)
 	logins := Content{Users: []string{"removed", "rotated", "unknown"}}.Logins(undone, kept, ACLFile{})
-	if got := fmt.Sprint(kept, logins.Kept, logins.Reverted); got != "map[removed: rotated:on #2] [removed rotated] [unknown]" {
+	got := fmt.Sprint(kept, logins.Kept, logins.Reverted)
+	if got != "map[removed: rotated:on #2] [removed rotated] [unknown]" {
 		t.Error(got)
 	}
 	if kept := KeepUsers(admin.RestoreRequest{FormerUsers: true}, undone); len(kept) > 0 {
