@@ -53,6 +53,8 @@ func readEntry(e datadir.Entry, path string) (err error) {
 		_, err = failover.ReadMembers(files, dir)
 	case datadir.Origin:
 		err = origin.CheckRecord(files, dir)
+	case datadir.KeptUsers:
+		_, err = rules.ReadKeptUsers(files, dir)
 	case datadir.Seen:
 		_, err = seenfile.Read(files, dir)
 	case datadir.Token:

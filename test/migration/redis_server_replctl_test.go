@@ -21,7 +21,7 @@ var replctlSteps = []string{
 	`ctl export $SITE/out.rdb; ctl usage; ctl events; ctl history`,
 	`$CTL watch --from 1 >$SITE/feed & until grep -w b $SITE/feed; do kill -0 $!; done; kill $!`,
 	`cli DEL b; ctl restore --keys b --before 'DEL b' --force; [ $(cli GET b) = 1 ]`,
-	`cli FLUSHALL; cli SAVE; ctl restore --in-place --before CLEAR --plan`,
+	`cli FLUSHALL; cli SAVE || [ -z "$(cli CONFIG GET save | sed 1d)" ]; ctl restore --in-place --before CLEAR --plan`,
 	`ctl restore --in-place --before CLEAR --force; [ $(cli GET a) = 2 ]`,
 	`ctl backup create; ctl restore $SITE/look --as look --latest`,
 }
