@@ -87,8 +87,8 @@ replctl init --rehearsal.
 With --as, DIR becomes the only node of a new cluster, which cannot join the old one by mistake.
 Start it with that name in its configuration. Additional groups go to DIR/group-NAME. With --group,
 DIR is the directory of that group. A group that is left out does not start empty. The copy
-has the replicated users of the original. A configuration from replctl init removes them at the
-start; to keep them, delete client.remove_copied_users on every data node first.
+has the replicated users of the original, and removes them at its first start; to keep them, set
+client.remove_copied_users to false on every data node first.
 
 You can interrupt and repeat the command. It reuses the download of the group that it was building.
 A node does not start in a partly restored directory.
@@ -154,6 +154,9 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 			if whole || o.InPlace {
 				return a.restoreOwnName(cmd, *f, o, own)
 			}
+			if own.FormerUsers {
+				return usageError("--former-users needs --in-place or --whole-cluster; a copy has the users of its target")
+			}
 			if own.Members != nil || own.GiveUp != nil || own.Alone || own.Plan || own.TakeOver {
 				return usageError("--members, --give-up, --take-over, --plan and --alone need --in-place")
 			}
@@ -188,6 +191,7 @@ The exit code is 3 if the target is inside an import, which leaves the restored 
 		"with --in-place, restore to the same target again, and LOSE ALL WRITES of these `histories`")
 	p.BoolVar(&own.KeepUsers, "keep-users", false,
 		"with --in-place or --whole-cluster, accept the replicated users of the cluster in --of")
+	p.BoolVar(&own.FormerUsers, "former-users", false, formerUsersHelp)
 	p.BoolVar(&digest, "digest", false,
 		"read all rows to print their digest (default: with --as, or with -o json)")
 	p.BoolVar(&whole, "whole-cluster", false,
@@ -276,9 +280,9 @@ func (a *app) restoreNode(
 }
 
 const copiedUsersAdvice = "" +
-	`note: a configuration from replctl init removes the copied users at the first start.
-  To keep them, first delete the line remove_copied_users from the file of every data node.
-  Without that line, the passwords of %s work in the copy.
+	`note: the copy removes the copied users at its first start.
+  To keep them, first set client.remove_copied_users to false on every data node.
+  The passwords that %s had at the target then work in the copy, also those revoked since.
 `
 
 func checkPartialImport(restored []builder.Result) error {
@@ -327,8 +331,7 @@ func restoreText(w io.Writer, r builder.Result, latest bool) {
 			"see replctl backup generations\n", r.Generation)
 	}
 	if r.Users != nil {
-		fmt.Fprintf(w, "  replicated users, as they were then: %s\n", escape.Line(strings.Join(r.Users, ", ")))
-		fmt.Fprintln(w, "  repeat any later removal or change of password; see replctl user")
+		fmt.Fprintf(w, "  replicated users at that point: %s\n", escape.Line(strings.Join(r.Users, ", ")))
 	}
 	for _, warning := range r.Warnings {
 		fmt.Fprintf(w, "  WARNING: %s\n", escape.Line(warning))

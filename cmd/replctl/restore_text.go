@@ -98,7 +98,7 @@ func (r restoreReport) write(w io.Writer) {
 	namesText(w, "WARNING: an earlier restore has disabled logins that this copy lacks: %s\n"+
 		"  to bring them back, uncomment their lines in the ACL file of every data node", r.DisabledUsers)
 	namesText(w, "logins taken from the folder: the operator's password, %s\n"+
-		"  repeat any removal or change of password since the folder was saved", r.FileUsers)
+		"  repeat any edit of these since the folder was saved; changes by replctl user stay in force", r.FileUsers)
 	r.writeMistakeSpread(w)
 	r.writeSalvage(w)
 	r.writeNextStep(w)
@@ -249,6 +249,7 @@ func (r restoreReport) writeSalvage(w io.Writer) {
 }
 
 func (r restoreReport) writeLogins(w io.Writer, l admin.LoginChanges) {
+	namesText(w, "  logins whose later changes "+r.tense("stay", "would stay")+" in force: %s", l.Kept)
 	that := "  WARNING: logins that " + r.tense("", "would ")
 	namesText(w, that+"end: %s\n    to create one again, run replctl user add NAME --password-file FILE",
 		l.Ended)

@@ -21,7 +21,7 @@ var replctlSteps = []string{
 	`ctl export $SITE/out.rdb; ctl usage; ctl events; ctl history`,
 	`$CTL watch --from 1 >$SITE/feed & until grep -w b $SITE/feed; do kill -0 $!; done; kill $!`,
 	`cli DEL b; ctl restore --keys b --before 'DEL b' --force; [ $(cli GET b) = 1 ]`,
-	`cli FLUSHALL; cli SAVE; ctl restore --in-place --before CLEAR --plan`,
+	`cli FLUSHALL; cli SAVE || [ -z "$(cli CONFIG GET save | sed 1d)" ]; ctl restore --in-place --before CLEAR --plan`,
 	`ctl restore --in-place --before CLEAR --force; [ $(cli GET a) = 2 ]`,
 	`ctl backup create; ctl restore $SITE/look --as look --latest`,
 }
@@ -54,7 +54,8 @@ func TestReplctlWorksInPlaceOfRedisAsElsewhere(t *testing.T) {
 			args := "--config repld.yml"
 			if inPlace {
 				program = "env"
-				args = "REPLD_CONFIG=own.yml " + s.repld + " --dir data --requirepass " + secret
+				args = "REPLD_CONFIG=own.yml REPLD_CLIENT_DEFAULT_HISTORY=true " + s.repld +
+					" --dir data --requirepass " + secret
 			}
 			p, _ := s.start(program, args)
 			prelude := replctlPrelude(t, x.dir, x.flags)

@@ -129,12 +129,14 @@ type Options struct {
 	SlowlogThreshold time.Duration
 	// SlowlogEntries is how many entries SLOWLOG keeps. Default 128.
 	SlowlogEntries int
+	// NoDefaultHistory refuses the change feed to the user default, unless ACL defines that user.
+	NoDefaultHistory bool
 	// NoDebugSleep refuses DEBUG SLEEP.
 	NoDebugSleep bool
 	// OnShutdown is called, on its own goroutine, for the command SHUTDOWN. nil refuses the
 	// command. With Saves, [Server.AnswerShutdown] must follow.
 	OnShutdown func()
-	// Saves writes the files of Redis. If it is nil, SAVE and BGSAVE have nothing to do.
+	// Saves writes the files of Redis. If it is nil, SAVE and BGSAVE fail.
 	Saves *saves.Saver
 	// Directives are further read-only parameters of CONFIG GET.
 	Directives map[string]string
