@@ -265,7 +265,8 @@ func testRows(t *testing.T, seed uint64) {
 	if err != nil {
 		t.Fatalf("verify: %+v, %v", rep, err)
 	}
-	if len(newest) == 0 && rep.Digest.Rows > 2 {
+	const ownRows = 3 // the state version, the key count and the next collection ID
+	if len(newest) == 0 && rep.Digest.Rows > ownRows {
 		t.Fatalf("%d rows are left of nothing", rep.Digest.Rows)
 	}
 }

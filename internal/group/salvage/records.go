@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"iter"
-	"slices"
 
 	"repld/internal/archive"
 	"repld/internal/kv/keychange"
@@ -62,7 +61,7 @@ func (s *job) compareHistory(ctx context.Context) error {
 	next, stop := iter.Pull(s.suffixWrites(ctx, &suffixErr))
 	defer stop()
 	var start wal.EpochStart
-	var first wal.Record // the first write of the suffix
+	var first *layout.Origin // of the first write of the suffix
 	return s.o.History.Frames(ctx, end.LSN)(fork, func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
 			if r.Kind == wal.KindEpochStart && r.LSN == fork.LSN+1 {
@@ -72,8 +71,11 @@ func (s *job) compareHistory(ctx context.Context) error {
 				return nil
 			}
 			old, ok := next()
-			if ok && first.Payload == nil {
-				first = wal.Record{Kind: old.Kind, Payload: bytes.Clone(old.Payload)}
+			if first == nil {
+				first = new(layout.Origin) // one that cannot be read raises nothing
+				if origin, err := layout.ReadOrigin(old.Record); ok && err == nil {
+					first.Version = origin.Version
+				}
 			}
 			carried := old.epoch == f.Epoch || uint64(s.shared) < start.Carried
 			if ok && carried && bytes.Equal(old.Payload, r.Payload) {
@@ -82,22 +84,10 @@ func (s *job) compareHistory(ctx context.Context) error {
 				stop()
 			}
 			origin, err := layout.ReadOrigin(r)
-			s.unmarked = s.unmarked || mayLackNotes(first, origin)
+			s.unmarked = s.unmarked || mayLackNotes(*first, origin)
 			return cmp.Or(err, suffixErr)
 		})
 	})
-}
-
-// mayLackNotes reports whether a suffix may begin below state version 4, given its first write and
-// the origin of a record of the history after the fork. A raise that does not say from which
-// version counts if it can start below 4, unless the suffix begins with its own.
-func mayLackNotes(first wal.Record, later layout.Origin) bool {
-	raises := later.Version != 0 && later.Version <= layout.PositionVersion6
-	if !raises || later.FormerVersion >= layout.PositionVersion4 {
-		return false
-	}
-	origin, err := layout.ReadOrigin(first)
-	return err != nil || origin.Version < layout.PositionVersion4
 }
 
 // eachRecord reads the records of the suffix that the new history lacks.
@@ -116,28 +106,14 @@ func (s *job) eachRecord(ctx context.Context, fn func(wal.Record, keychange.Reco
 		if s.inOtherRange {
 			changes.Libraries = nil
 		}
-		s.assumeFlushes(&changes)
+		s.addPossibleFlushes(&changes)
 		fn(r, changes)
 	})
 }
 
-// assumeFlushes adds a flush for each database that an unmarked record empties: older releases log
-// the FLUSHDB of a small database like a DEL. The deletions stay, and so become conflicts, unless
-// --except names flushes.
-func (s *job) assumeFlushes(changes *keychange.Record) {
-	if !s.unmarked || changes.Origin.Expiry || changes.Origin.Eviction {
-		return
-	}
-	for _, db := range changes.Origin.Emptied {
-		if !slices.ContainsFunc(changes.Keys, func(k *keychange.Key) bool {
-			return k.Database == db && k.Deleted && !k.Expired && !k.Source && !s.excludesKey(k)
-		}) {
-			continue
-		}
-		changes.Databases = append(changes.Databases, keychange.FlushOf(db))
-		if s.exceptsFlushes() {
-			changes.DropDeletions(db)
-		}
+func (s *job) addPossibleFlushes(changes *keychange.Record) {
+	if s.unmarked {
+		changes.Databases = append(changes.Databases, possibleFlushes(*changes, s.excludesKey)...)
 	}
 }
 

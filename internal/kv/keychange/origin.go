@@ -20,7 +20,7 @@ func DecodeWithOrigin(r wal.Record, written time.Time) (Record, error) {
 	}
 	for _, db := range c.Origin.Flushed {
 		c.Databases = append(c.Databases, FlushOf(db))
-		c.DropDeletions(db)
+		c.dropDeletions(db)
 	}
 	sources := map[Name]bool{}
 	for _, s := range c.Origin.Sources {
@@ -37,7 +37,7 @@ func FlushOf(db int) layout.Effect {
 	return layout.Effect{Op: layout.OpClear, Row: layout.RowKey, Database: db}
 }
 
-// DropDeletions removes the deleted keys of a database from Keys.
-func (c *Record) DropDeletions(db int) {
+// dropDeletions removes the deleted keys of a database from Keys.
+func (c *Record) dropDeletions(db int) {
 	c.Keys = slices.DeleteFunc(c.Keys, func(k *Key) bool { return k.Deleted && k.Database == db })
 }
