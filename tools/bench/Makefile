@@ -33,7 +33,7 @@ bench-servers: ## build bin/etcd for comparison
 NEWER := bin/others/redis-server@8.8 bin/others/valkey-server@9.1
 
 bench-tls: bench-tool $(NEWER) ## a cluster of replctl init over TLS, compared with Valkey 9 and Redis 8, which micromamba installs (BENCH=-pair: with a witness)
-	$(BENCHRUN) -systems tls,valkey9-tls-1,valkey9-tls,redis8-tls-1,redis8-tls -rows set:64,get:64 $(TURNS) -keys 100000 $(BENCH)
+	$(BENCHRUN) -systems tls,tls-lease,valkey9-tls-1,valkey9-tls,redis8-tls-1,redis8-tls -rows set:64,get:64,get:1 $(TURNS) -keys 100000 $(BENCH)
 
 bench-latency: bench-tool bin/others/valkey-server@9.1 ## p50 and p99 of that cluster's writes at fixed rates, compared with Valkey and WAIT
 	$(BENCHRUN) -systems tls,valkey9-tls-1 -rate 1000,5000,10000 -clients 64 -rounds 3 -seconds 8 -keys 100000 $(BENCH)

@@ -4,29 +4,32 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"strings"
 
 	"repld/test/support/cluster/harness"
 )
 
 // initSystems returns a cluster as replctl init writes it, with an archive.
-// The systems differ in where their clients connect, and in client.standby_lease.
+// The systems differ in where their clients connect, and in the settings for reads.
 func initSystems() (all []system) {
+	activeTLS := func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverTLS(u) }
+	activeSocket := func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverSocket(u) }
+	standbySocket := func(_, s *harness.Node, u harness.User) harness.Endpoint { return s.OverSocket(u) }
+	standbyLease := harness.Settings{"client.standby_lease": true}
 	for _, way := range []struct {
 		id, name string
 		endpoint func(active, standby *harness.Node, u harness.User) harness.Endpoint
+		settings harness.Settings
 	}{
-		{"tls", "repld, TLS", func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverTLS(u) }},
-		{"socket", "repld, active's socket", func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverSocket(u) }},
-		{"standby", "repld, standby's socket", func(_, s *harness.Node, u harness.User) harness.Endpoint { return s.OverSocket(u) }},
-		{"leased", "repld, standby's socket with a lease",
-			func(_, s *harness.Node, u harness.User) harness.Endpoint { return s.OverSocket(u) }},
-		{"leased-socket", "repld, active's socket with a lease",
-			func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverSocket(u) }},
+		{"tls", "repld, TLS", activeTLS, nil},
+		{"tls-lease", "repld, TLS, reads: lease", activeTLS, harness.Settings{"client.reads": "lease"}},
+		{"socket", "repld, active's socket", activeSocket, nil},
+		{"standby", "repld, standby's socket", standbySocket, nil},
+		{"leased", "repld, standby's socket with a lease", standbySocket, standbyLease},
+		{"leased-socket", "repld, active's socket with a lease", activeSocket, standbyLease},
 	} {
 		start := func(ctx context.Context, o options, dir string) (*deployment, error) {
 			run := &deployment{}
-			active, err := run.initialize(ctx, o, dir, strings.HasPrefix(way.id, "leased"))
+			active, err := run.initialize(ctx, o, dir, way.settings)
 			if err != nil {
 				return run, err
 			}
@@ -42,15 +45,16 @@ func initSystems() (all []system) {
 	return all
 }
 
-// initialize runs replctl init, and returns the active of the new cluster.
+// initialize runs replctl init, and returns the active of the new cluster. The data nodes get the
+// given settings.
 func (r *deployment) initialize(
-	ctx context.Context, o options, dir string, standbyLease bool,
+	ctx context.Context, o options, dir string, data harness.Settings,
 ) (active *harness.Node, err error) {
 	return r.startInit(ctx, o, dir, harness.Init{Archive: true, Settings: func(n *harness.Node) harness.Settings {
-		if n.Witness || !standbyLease {
+		if n.Witness {
 			return nil
 		}
-		return harness.Settings{"client.standby_lease": true}
+		return data
 	}})
 }
 
