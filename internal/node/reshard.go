@@ -60,6 +60,9 @@ func dialClientPort(ctx context.Context, addr string) (net.Conn, error) {
 func (n *Node) gateChanged(g *backend.Gate) {
 	n.loaders.restricted.set(byReshard, g != nil)
 	n.users.IsolationChanged()
+	if g == nil {
+		n.users.authority.Announce()
+	}
 	n.server.GateChanged()
 }
 

@@ -47,9 +47,10 @@ type AuthorityOptions struct {
 // Authority changes the users and grants leases on them while this node is the active. It is safe
 // for concurrent use.
 type Authority struct {
-	o      AuthorityOptions
-	holder *Holder
-	opened chan struct{} // tells Run that a term has begun
+	o        AuthorityOptions
+	holder   *Holder
+	opened   chan struct{} // tells Run that a term has begun
+	announce chan struct{} // see Announce
 
 	mu struct {
 		sync.Mutex
@@ -73,7 +74,7 @@ var errCopying = &admin.Error{Code: admin.CodeRefused, Message: "the users are b
 
 // NewAuthority returns the authority of the node that has holder.
 func NewAuthority(o AuthorityOptions, holder *Holder) *Authority {
-	holder.local = &Authority{o: o, holder: holder, opened: make(chan struct{}, 1)}
+	holder.local = &Authority{o: o, holder: holder, opened: make(chan struct{}, 1), announce: make(chan struct{}, 1)}
 	return holder.local
 }
 
@@ -136,6 +137,9 @@ func (a *Authority) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-a.opened:
+		case <-a.announce:
+			a.sendToAll(ctx)
+			continue
 		case <-ctx.Done():
 			return nil
 		}
@@ -146,6 +150,26 @@ func (a *Authority) Run(ctx context.Context) error {
 		t := a.mu.term
 		a.mu.Unlock()
 		a.dropMark(ctx, t)
+	}
+}
+
+// Announce has the active send the users to all data nodes. Call it when a reshard has ended,
+// because a standby that is behind has not seen the copy. It does not block.
+func (a *Authority) Announce() {
+	select {
+	case a.announce <- struct{}{}:
+	default:
+	}
+}
+
+func (a *Authority) sendToAll(ctx context.Context) {
+	if !a.o.Enabled || a.o.Copying() {
+		return
+	}
+	if set, err := a.confirmAndRead(a.current()); err == nil {
+		for _, node := range a.o.Peers.DataNodes() { // one that is away asks when it returns
+			_, _ = a.tryInstall(ctx, node, installRequest{userSet: *set}, courtesyWait)
+		}
 	}
 }
 
