@@ -111,7 +111,6 @@ func (s *Sequencer) onTouch(db int, key []byte, how kv.TouchKind) {
 	s.mu.waits.Touch(db, key, how)
 }
 
-
 // AdmitWrites admits submissions.
 func (s *Sequencer) AdmitWrites() {
 	s.mu.Lock()
