@@ -104,7 +104,10 @@ func writeUsage(w io.Writer, u admin.UsageResult) {
 	endTable("PREFIX", ">DB", "TYPE", ">KEYS", ">SIZE", ">SHARE", ">WITH TTL")
 
 	for _, k := range u.LargestKeys {
-		rows = append(rows, []string{cmp.Or(k.ShownName(), `""`), fmt.Sprint(k.Database), k.Type, bytesize.Format(k.Bytes), formatShare(k.Bytes, u.Total.Bytes)})
+		rows = append(rows, []string{
+			cmp.Or(k.ShownName(), `""`), fmt.Sprint(k.Database), k.Type,
+			bytesize.Format(k.Bytes), formatShare(k.Bytes, u.Total.Bytes),
+		})
 	}
 	endTable("LARGEST KEYS", ">DB", "TYPE", ">SIZE", ">SHARE")
 }

@@ -22,8 +22,10 @@ var typeMutants = []Mutant{
 		Find:    "\tb.onKeys = nil\n",
 		Replace: "", Layers: layers(trapTests.only("TestPipelinedWaits"))},
 	{Name: "moved-waiter-gets-error", Rule: "R13", Critical: false, File: "internal/redis/server/blocking.go",
-		Find:    "	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive),\n",
-		Replace: "	case errors.Is(err, backend.ErrNoLongerActive):\n		b.answer(e, func() { s.out.Error(unblockedReply) })\n		s.end.Record(ending.Abandoned)\n	case errors.Is(err, backend.ErrWaitCanceled),\n", Layers: layers(trapTests.only("TestDemotionClosesBlockedClientsSilently"))},
+		Find: "	case errors.Is(err, backend.ErrWaitCanceled), errors.Is(err, backend.ErrNoLongerActive),\n",
+		Replace: "	case errors.Is(err, backend.ErrNoLongerActive):\n		b.answer(e, func() { s.out.Error(unblockedReply) })\n" +
+			"		s.end.Record(ending.Abandoned)\n	case errors.Is(err, backend.ErrWaitCanceled),\n",
+		Layers: layers(trapTests.only("TestDemotionClosesBlockedClientsSilently"))},
 	{Name: "queue-pop-scans-tombstones", Rule: "R12", Critical: false, File: "internal/collection/zset.go",
 		Find:    "		z.lowest = z.boundAt(z.keyPrefix(list[len(list)-1]), z.lowest)\n",
 		Replace: "", Layers: layers(collectionTests.only("TestQueueSkipsTombstones"))},
