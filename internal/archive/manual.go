@@ -2,7 +2,7 @@ package archive
 
 import "slices"
 
-// The notes of the backups that a node takes by itself.
+// The notes of automatic backups.
 const (
 	NoteScheduled = "scheduled"
 	NoteEarly     = "after heavy writes"
