@@ -9,7 +9,7 @@ package layout
 //
 // A record has at least one if it deletes a meta row, or writes that of another type than a string.
 // Releases up to 0.9.0 write none, and one of them can be the active between two others. So each
-// record speaks only for itself.
+// record speaks only for itself. The length selects the form, so a new field needs another letter.
 const NoteLoss = 'D'
 
 // Loss is a set of the ways in which a record removes data from a key. It is 0 if the record
