@@ -96,10 +96,11 @@ func TestPurgeOfShardsUnderLoad(t *testing.T) {
 	s.find(s.shell(a, "replctl purge", 5), "add --force")
 	s.expectMarkerOnNodes(true)
 
-	out := s.shell(a, guide[1].next(), 0)
+	out := s.shell(a, guide[1].next(), 3) // retention keeps the manual backups
+	s.find(out, "NO END DATE")
 	s.expectMarkerOnNodes(false)
 	s.expectMarkerIn(archive, true)
-	s.find(s.shell(a, "replctl events", 0), `ok=true .*purged=\S+ .*remains=1 .*verb=purge `)
+	s.find(s.shell(a, "replctl events", 0), `ok=false .*purged=\S+ .*remains=1 .*verb=purge `)
 	for _, plan := range regexp.MustCompile(`replctl backup expire .*`).FindAllString(out, -1) {
 		s.shell(a, plan+" && "+strings.Replace(plan, " --plan", "", 1), 0)
 	}

@@ -35,6 +35,7 @@ func (o oracle) isMistake(e event) bool {
 		return false
 	case opFlush:
 		return e.phase == series || !o.routine
+	default:
 	}
 	if o.byName && e.phase == series && (e.op != opTrim || e.after.isAbsent()) {
 		return true
