@@ -28,10 +28,11 @@ const (
 )
 
 // aclRules holds the permissions of each role in ACL file syntax. ROLE is an admin command, but
-// Sentinel clients need it to verify the node that they were sent to. A monitor has the commands
-// that redis_exporter sends with its default flags, and no key or channel.
+// Sentinel clients need it to verify the node that they were sent to. The last rule of a writer is
+// acl.EventsRule. A monitor has the commands that redis_exporter sends with its default flags, and
+// no key or channel.
 var aclRules = map[UserRole]string{
-	RoleWrite: "~* &* +@all -@admin -flushall -flushdb -swapdb +role",
+	RoleWrite: "~* &* +@all -@admin -flushall -flushdb -swapdb +role +select|keyspace-events",
 	RoleRead:  "%R~* &* +@read +@connection +@transaction +@pubsub -publish -spublish +cluster -@admin +info +role",
 	RoleMonitor: "-@all +info +config|get +client|setname +cluster|info +command|info " +
 		"+slowlog|get +slowlog|len +latency|latest +latency|histogram",

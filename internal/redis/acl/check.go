@@ -29,6 +29,8 @@ func (u *User) DenyReason(t *commands.Table, cmd *commands.Command, args [][]byt
 	switch d := u.Check(t, cmd, args); {
 	case d == nil:
 		return ""
+	case d.Reason == ReasonCommand && ConcernsOnlyEvents(cmd, args):
+		return prefix + "run the '" + d.Object + "' command. To allow it for keyspace events, " + u.HowToGrant(EventsRule)
 	case d.Reason == ReasonCommand:
 		return prefix + "run the '" + d.Object + "' command"
 	default:
@@ -61,7 +63,8 @@ func (u *User) Check(t *commands.Table, cmd *commands.Command, args [][]byte) *D
 
 func (u *User) mayRun(cmd *commands.Command, args [][]byte) bool {
 	isFirst := func(arg string) bool { return len(args) > 1 && commands.EqualFold(args[1], arg) }
-	return u.Commands[cmd.Full] || slices.ContainsFunc(u.firstArgs[cmd.Full], isFirst)
+	return u.Commands[cmd.Full] || slices.ContainsFunc(u.firstArgs[cmd.Full], isFirst) ||
+		(u.events && ConcernsOnlyEvents(cmd, args))
 }
 
 func (u *User) checkChannels(cmd *commands.Command, args [][]byte) *Denial {

@@ -31,6 +31,9 @@ func (u *User) Describe() Description {
 	if len(u.commandRules) == 0 || u.commandRules[0] != "+@all" {
 		d.Commands = strings.TrimSpace("-@all " + d.Commands)
 	}
+	if u.events {
+		d.Commands += " " + EventsRule
+	}
 	var keys, channels []string
 	for _, p := range u.keys {
 		sign := "~"

@@ -2,6 +2,9 @@ package keyspace
 
 import "strings"
 
+// Parameter is the CONFIG parameter that selects the classes.
+const Parameter = "notify-keyspace-events"
+
 // Class is a bit set of event classes and of the channel types on which events are published.
 type Class uint32
 

@@ -71,6 +71,14 @@ const (
 	readOnly        = "standbys are always read-only: set client.forward in the configuration file to forward writes to the active"
 )
 
+// InvalidEventClass is why a value of [keyspace.Parameter] is refused.
+const InvalidEventClass = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+
+// FailSet answers a CONFIG SET that has failed because of the named parameter.
+func FailSet(c *commands.Call, name, problem string) error {
+	return c.Fail(commands.SingleLine("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + problem))
+}
+
 // rejectChanges returns a copy of p that accepts only its initial value.
 func (p Param) rejectChanges(why string) Param {
 	p.rejectReason = why
@@ -224,7 +232,7 @@ func (p Param) parse(text string) (value string, n int64, problem string) {
 	case paramEvents:
 		c, ok := keyspace.ParseClasses(text)
 		if !ok {
-			return "", 0, "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+			return "", 0, InvalidEventClass
 		}
 		return c.String(), int64(c), ""
 	case paramLimits:
@@ -305,7 +313,7 @@ func (cfg *Table) Set(
 	for _, ch := range changes {
 		if ch.replicated {
 			if err := share(ch.name, ch.value); err != nil {
-				return c.Fail(commands.SingleLine("ERR CONFIG SET failed (possibly related to argument '" + ch.name + "') - " + err.Error()))
+				return FailSet(c, ch.name, err.Error())
 			}
 		}
 	}
@@ -332,7 +340,7 @@ func (cfg *Table) parseChanges(c *commands.Call, current Current) ([]paramChange
 		return nil, c.Fail(commands.SyntaxError)
 	}
 	failed := func(name, problem string) ([]paramChange, error) {
-		return nil, c.Fail("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + problem)
+		return nil, FailSet(c, name, problem)
 	}
 	seen := make(map[string]bool)
 	for i := 2; i < len(c.Args); i += 2 {

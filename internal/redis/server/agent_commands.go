@@ -3,6 +3,7 @@ package server
 import (
 	"strings"
 
+	"repld/internal/redis/acl"
 	"repld/internal/redis/commands"
 )
 
@@ -24,12 +25,15 @@ const (
 
 func agentRouteOf(cmd *commands.Command) agentRoute {
 	switch cmd.Full {
-	case "hello", "auth", "reset", "quit", "discard", "readonly", "readwrite", "repld.epoch", "client|no-evict":
+	case "hello", "auth", "reset", "quit", "discard", "readonly", "readwrite", "repld.epoch", "client|no-evict",
+		"client|list":
 		return routeAgent
 	case "ping", "echo", "select", "multi", "unwatch":
 		return routeEither
 	case "exec", "info", "role", "time", "lastsave", "script|kill", "function|kill", "config|get", "module|list",
 		"memory|stats", "memory|purge", "acl|whoami", "acl|cat", "acl|genpass", "repld.history":
+		return routeActive
+	case "config|set": // unless it [administers]
 		return routeActive
 	case "client|tracking":
 		return routeNowhere
@@ -48,6 +52,12 @@ func agentRouteOf(cmd *commands.Command) agentRoute {
 	return routeNowhere
 }
 
+// administers reports whether e has a route, but arguments that only an operator may give. A
+// program may turn on keyspace events; see [call.addedEvents].
+func administers(e *batchEntry) bool {
+	return e.cmd.Full == "config|set" && !acl.ConcernsOnlyEvents(e.cmd, e.args)
+}
+
 // refusalOnAgent returns the error with which an agent answers e, or "".
 func (s *Session) refusalOnAgent(e *batchEntry) string {
 	switch cmd := e.cmd; {
@@ -56,7 +66,7 @@ func (s *Session) refusalOnAgent(e *batchEntry) string {
 		return "ERR an agent cannot check the rights for this subscription inside a transaction: send it alone"
 	case cmd.Full == "client|tracking" && commands.EqualFold(e.args[2], "off"):
 		return ""
-	case agentRouteOf(cmd) != routeNowhere:
+	case agentRouteOf(cmd) != routeNowhere && !administers(e):
 		return ""
 	case cmd.Full == "client|tracking":
 		return "ERR an agent does not support client-side caching: turn that off in the client, or connect to a node"

@@ -113,7 +113,7 @@ func (s *Session) agentRejection(e *batchEntry) rejection {
 	case e.cmd == &s.srv.feedCmd:
 		return rejection{rejectError, errFeedOnAgent}
 	case subscribes(e.cmd) && !s.tx.open: // only checks the rights
-	case agentRouteOf(e.cmd) < routeEither:
+	case agentRouteOf(e.cmd) < routeEither, administers(e):
 		return rejection{rejectError, "ERR '" + name + "' is not allowed on the link of an agent"}
 	}
 	return s.identity.rejection(e)

@@ -41,10 +41,8 @@ func (id *identity) refusesHistory() string {
 		return fact + "restart the node with the variable REPLD_CLIENT_DEFAULT_HISTORY=true"
 	case id.user == nil || id.user.MayReadHistory():
 		return ""
-	case id.user.Replicated:
-		return fact + "run replctl user set " + id.user.Name + " --rules '" + acl.HistoryRule + "'"
 	}
-	return fact + "add " + acl.HistoryRule + " to the line of " + id.user.Name + " in the ACL file, and reload"
+	return fact + id.user.HowToGrant(acl.HistoryRule)
 }
 
 // cmdReadFeed implements XREAD on the change feed.

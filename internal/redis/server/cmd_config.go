@@ -89,6 +89,9 @@ func cmdConfigGet(c *call) error {
 }
 
 func cmdConfigSet(c *call) error {
+	if value, adds := c.addedEvents(); adds {
+		return c.addEvents(value)
+	}
 	current, err := c.sizeLimitParams()
 	if err != nil {
 		return err
