@@ -159,9 +159,10 @@ func (c *Client) poolOf(t *discovery.Target) *pool {
 func (c *Client) connect(t *discovery.Target) (*conn, error) {
 	ctx, cancel := context.WithTimeout(t.Current, c.o.Attempt)
 	defer cancel()
-	dialCtx, cancelDial := context.WithTimeout(ctx, c.o.Probe)
-	defer cancelDial()
-	conn, err := c.o.dialNode(dialCtx, t.Addr)
+	conn, err := discovery.Opener[*conn]{
+		Connect: c.o.Probe, Step: c.o.Probe, Discard: (*conn).Close,
+		Attempt: func(ctx context.Context) (*conn, error) { return c.o.dialNode(ctx, t.Addr) },
+	}.Open(ctx)
 	if err != nil {
 		return nil, err
 	}

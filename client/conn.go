@@ -9,6 +9,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
+
+	"repld/internal/base/discovery"
 )
 
 // conn is one connection, for one command at a time. go-redis only logs in, encodes commands and
@@ -61,10 +63,12 @@ func (o *Options) dial(ctx context.Context, r redis.Options, config *tls.Config)
 	if err != nil {
 		return nil, err
 	}
+	discovery.Progress(ctx)
 	secured, err := wrapTLS(ctx, raw, r.Addr, config)
 	if err != nil {
 		return nil, err
 	}
+	discovery.Progress(ctx)
 	s := &socket{Conn: secured, raw: raw}
 	r.Dialer = func(context.Context, string, string) (net.Conn, error) { return s, nil }
 	r.Protocol = 3

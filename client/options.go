@@ -45,7 +45,8 @@ type Options struct {
 	// must be longer than the node's commit_timeout. Default 15 s.
 	Attempt time.Duration
 	// Probe is the timeout for asking one node whether it is the active. Calls through a standby
-	// that is silent for this long move to another node. Default 1 s.
+	// that is silent for this long move to another node. It does not include the look-up of a
+	// name, and a slower handshake continues while another is tried. Default 1 s.
 	Probe time.Duration
 	// MinRetry and MaxRetry bound the exponential backoff between attempts. Default 2 ms and 250
 	// ms.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -201,15 +202,21 @@ func (c *cluster) logInAtActive(ctx context.Context, l server.AgentLogin) (socke
 	if target == nil {
 		return nil, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
-	defer cancel() // closes the connection after a failure
-	conn, err := dial(ctx, c.o, target.addr, config)
-	if err == nil {
-		err = conn.logIn(l)
-	}
-	if err == nil && conn.stop() {
-		return conn.socket, false
-	}
+	ctx, cancel := context.WithTimeout(ctx, formerCheckTimeout)
+	defer cancel()
+	socket, err := discovery.Opener[net.Conn]{
+		Connect: connectTimeout, Step: stepTimeout, Discard: func(c net.Conn) { closeAll([]net.Conn{c}) },
+		Attempt: func(ctx context.Context) (net.Conn, error) {
+			conn, err := dial(ctx, c.o, target.addr, config)
+			if err == nil {
+				err = conn.logIn(l)
+			}
+			if err != nil || !conn.stop() { // the end of ctx closes the connection
+				return nil, cmp.Or(err, context.Cause(ctx))
+			}
+			return conn.socket, nil
+		},
+	}.Open(ctx)
 	reply, _ := errors.AsType[errorReply](err)
-	return nil, reply.hasPrefix("WRONGPASS")
+	return socket, reply.hasPrefix("WRONGPASS")
 }

@@ -15,8 +15,12 @@ import (
 	"repld/internal/redis/server"
 )
 
-// formerCheckInterval is how often the agent tests whether a former password is still valid.
-const formerCheckInterval = 4 * time.Second
+const (
+	// formerCheckInterval is how often the agent tests whether a former password is still valid.
+	formerCheckInterval = 4 * time.Second
+	// formerCheckTimeout covers a silent name server. The folder is not read during a test.
+	formerCheckTimeout = 12 * time.Second
+)
 
 // folderWatch applies the changes of the user's folder. One goroutine at a time uses it.
 type folderWatch struct {

@@ -61,7 +61,7 @@ func (n *node) run(ctx context.Context) {
 			_ = sleep.For(ctx, minPause) // in case each stream ends at once
 			continue
 		}
-		s, err := openStream(ctx, c.o, n.addr, folder)
+		s, err := openStream(ctx, c.o, n.addr, folder, func(err error) { c.noteFailure(n, err) })
 		if err == nil {
 			err = c.addStream(n, s)
 		}

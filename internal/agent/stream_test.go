@@ -3,11 +3,16 @@ package agent
 import (
 	"bufio"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"repld/internal/base/discovery"
+	"repld/internal/base/sleep"
 	"repld/internal/base/userfolder"
 	"repld/test/support/respclient"
 )
@@ -41,7 +46,7 @@ func TestRefusedHandshake(t *testing.T) {
 			}()
 			return near, nil
 		}}
-		_, err := openStream(t.Context(), o, "a:6379", userfolder.Folder{User: "app", Password: "pw"})
+		_, err := openStream(t.Context(), o, "a:6379", userfolder.Folder{User: "app", Password: "pw"}, nil)
 		if err == nil || !strings.Contains(err.Error(), x.want) || isRejection(err) != x.rejection {
 			t.Errorf("%s: got %v", x.replies, err)
 		}
@@ -50,4 +55,32 @@ func TestRefusedHandshake(t *testing.T) {
 			t.Errorf("the agent has sent %s", sent)
 		}
 	}
+}
+
+// A resolver needs 5 s to pass a silent name server, and a busy node some time for each reply.
+func TestSlowStepsReachTheLastReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dialer := discovery.RacingDialer{
+			Lookup: func(ctx context.Context, _ string) ([]string, error) {
+				return []string{"192.0.2.1"}, sleep.For(ctx, 5*time.Second)
+			},
+			Dial: func(context.Context, string, string) (net.Conn, error) {
+				near, far := net.Pipe()
+				go func() {
+					r := bufio.NewReader(far)
+					for _, reply := range []string{"+OK", "-LOADING"} {
+						_, _ = respclient.Read(r)
+						time.Sleep(4 * time.Second)
+						_, _ = io.WriteString(far, reply+"\r\n")
+					}
+				}()
+				return near, nil
+			},
+		}
+		o := Options{Dial: dialer.DialContext}
+		_, err := openStream(t.Context(), o, "a:6379", userfolder.Folder{Password: "pw"}, nil)
+		if !errors.Is(err, errorReply("LOADING")) {
+			t.Errorf("got %v", err)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http/httptrace"
 	"time"
 )
 
@@ -25,13 +26,22 @@ func NewDialer() RacingDialer {
 	return RacingDialer{Lookup: net.DefaultResolver.LookupHost, Dial: new(net.Dialer).DialContext}
 }
 
+// lookUp calls Lookup, and reports that as a net.Dialer does; see [Opener].
+func (d RacingDialer) lookUp(ctx context.Context, host string) ([]string, error) {
+	if trace := httptrace.ContextClientTrace(ctx); trace != nil && trace.DNSStart != nil && trace.DNSDone != nil {
+		trace.DNSStart(httptrace.DNSStartInfo{Host: host})
+		defer trace.DNSDone(httptrace.DNSDoneInfo{})
+	}
+	return d.Lookup(ctx, host)
+}
+
 // DialContext is like [net.Dialer.DialContext].
 func (d RacingDialer) DialContext(ctx context.Context, network, addr string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if network != "tcp" || err != nil || host == "" {
 		return d.Dial(ctx, network, addr)
 	}
-	ips, err := d.Lookup(ctx, host)
+	ips, err := d.lookUp(ctx, host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}

@@ -8,8 +8,9 @@
 // # Guarantees
 //
 //   - No node or Sentinel waits for another (R39). Each has its own connection, which is kept
-//     between questions, and at most one question in flight.
+//     between questions, and at most one question in flight on it.
 //   - The search belongs to no caller. It continues when the caller that began it has given up.
+//   - An attempt to connect is not begun again while it makes progress; see [Opener].
 //   - A Target is the active, or forwards to it, in no lower epoch than any active seen before
 //     (R15). The higher epoch of a standby also counts, but only while it reports that, and unless
 //     the node that it names as the active refutes it. A Sentinel's answer only adds a node to

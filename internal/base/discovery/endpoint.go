@@ -48,9 +48,12 @@ type timeoutError struct{ error }
 
 func (e timeoutError) Unwrap() error { return e.error }
 
-// ask asks one question on conn, or on a new connection. It returns the connection to keep.
-func (e *endpoint) ask(ctx context.Context, conn Conn) (Conn, Answer, error) {
+// ask asks one question on conn, or on a new connection. It returns the connection to keep. See
+// [Opener] for onSlow.
+func (e *endpoint) ask(ctx context.Context, conn Conn, limit time.Duration, onSlow func(error)) (Conn, Answer, error) {
 	if conn != nil {
+		ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("timeout %s", limit))
+		defer cancel()
 		answer, err := conn.Ask(ctx)
 		if err == nil {
 			return conn, answer, nil
@@ -61,16 +64,31 @@ func (e *endpoint) ask(ctx context.Context, conn Conn) (Conn, Answer, error) {
 		}
 		// The node may only have closed an idle connection.
 	}
+	first, err := Opener[firstAnswer]{
+		Connect: limit, Step: limit, OnSlow: onSlow,
+		Attempt: e.askNew, Discard: func(f firstAnswer) { f.conn.Close() },
+	}.Open(ctx)
+	return first.conn, first.Answer, err
+}
+
+// firstAnswer is a new connection and its answer.
+type firstAnswer struct {
+	conn Conn
+	Answer
+}
+
+func (e *endpoint) askNew(ctx context.Context) (firstAnswer, error) {
 	conn, err := e.dial(ctx, e.addr)
 	if err != nil {
-		return nil, Answer{}, err
+		return firstAnswer{}, err
 	}
+	Progress(ctx)
 	answer, err := conn.Ask(ctx)
 	if err != nil {
 		conn.Close()
-		return nil, Answer{}, err
+		return firstAnswer{}, err
 	}
-	return conn, answer, nil
+	return firstAnswer{conn, answer}, nil
 }
 
 func (e *endpoint) recordAnswer(answer Answer) {
@@ -90,8 +108,9 @@ func (e *endpoint) recordAnswer(answer Answer) {
 	e.unansweredSince = time.Time{}
 }
 
-func (e *endpoint) recordFailure(err error, timedOut bool) {
+func (e *endpoint) recordFailure(err error) {
 	_, wasKept := errors.AsType[timeoutError](err)
+	timedOut := wasKept || errors.As(err, new(stepTimeoutError))
 	if r := e.routes[e.Node]; r != nil && wasKept {
 		r.last = new(e.Answer)
 	}

@@ -10,9 +10,10 @@ import (
 type Options struct {
 	// Nodes and Sentinels are the addresses to ask.
 	Nodes, Sentinels []string
-	// DialNode and DialSentinel open a connection. They must return when ctx is done.
+	// DialNode and DialSentinel open a connection. They must return when ctx is done, and should
+	// call [Progress].
 	DialNode, DialSentinel func(ctx context.Context, addr string) (Conn, error)
-	// Timeout limits one question, including its dial.
+	// Timeout limits a question on a kept connection, and each step on a new one; see [Opener].
 	Timeout time.Duration
 	// ReplacedGrace is how long a replaced active may take to deliver its last replies, or to show
 	// that it forwards. In a switchover it does, so no outcome becomes unknown. Default 400 ms.

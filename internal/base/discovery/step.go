@@ -199,10 +199,12 @@ func (s *Search) askLocked(c *schedule) {
 
 // ask asks one question, and records the result.
 func (s *Search) ask(e *endpoint, conn Conn) {
-	deadline := time.Now().Add(s.o.Timeout)
-	ctx, cancel := context.WithDeadlineCause(s.ctx, deadline, fmt.Errorf("timeout %s", s.o.Timeout))
-	defer cancel()
-	conn, answer, err := e.ask(ctx, conn)
+	conn, answer, err := e.ask(s.ctx, conn, s.o.Timeout, func(err error) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		e.recordFailure(err) // the requests on a silent standby must not wait for the attempt
+		s.stepLocked()
+	})
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -216,7 +218,7 @@ func (s *Search) ask(e *endpoint, conn Conn) {
 	case !slices.Contains(s.endpoints, e):
 		e.disconnect() // it has been removed
 	case err != nil:
-		e.recordFailure(err, !now.Before(deadline))
+		e.recordFailure(err)
 	default:
 		e.recordAnswer(answer)
 		s.learnLocked(answer, now)
