@@ -52,7 +52,7 @@ func (u *User) samePermissions(v *User) bool {
 	sameArgs := func(a, b []string) bool {
 		return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 	}
-	return u.history == v.history && u.mayRunAllOf(v) && v.mayRunAllOf(u) &&
+	return u.history == v.history && u.events == v.events && u.mayRunAllOf(v) && v.mayRunAllOf(u) &&
 		maps.EqualFunc(u.firstArgs, v.firstArgs, sameArgs) &&
 		slices.EqualFunc(u.keys, v.keys, sameKeys) && slices.EqualFunc(u.channels, v.channels, bytes.Equal)
 }

@@ -302,7 +302,7 @@ type paramChange struct {
 }
 
 // Set implements CONFIG SET. It sets all parameters or none. It calls share to store a replicated
-// parameter through the active.
+// parameter through the active. Outside a transaction, share also applies it there.
 func (cfg *Table) Set(
 	c *commands.Call, current Current, share func(name, value string) error,
 ) error {
@@ -320,6 +320,9 @@ func (cfg *Table) Set(
 	cfg.mu.Lock()
 	defer cfg.mu.Unlock()
 	for _, ch := range changes {
+		if ch.replicated && !c.InExec {
+			continue
+		}
 		if !ch.ignoreSet {
 			cfg.mu.values[ch.name] = ch.value
 		}

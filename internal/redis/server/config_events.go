@@ -60,9 +60,14 @@ func (c *call) addEventsAtActive(classes keyspace.Class) error {
 	ctx, cancel := context.WithTimeout(c.ctx, s.opts.ForwardWait)
 	defer cancel()
 	if from := s.opts.Messages; from != nil && !from.Active() && !c.s.relayed {
-		return c.setAtActive(ctx, keyspace.Parameter, addMark+classes.String(), func(value string, stored bool) bool {
-			return s.effectiveEvents(value, stored)&classes == classes
+		err := c.setAtActive(ctx, keyspace.Parameter, addMark+classes.String(), func(applied string) bool {
+			has, _ := keyspace.ParseClasses(applied) // it was checked when it was set
+			return has&classes == classes
 		})
+		if err != nil && err.Error() == params.InvalidEventClass { // release 0.9.0 refuses the mark
+			return errors.New("the active is too old for this user's right: upgrade it")
+		}
+		return err
 	}
 	err := commitRecord(ctx, s.opts.Backend.Submit, func(t *kv.Txn) error { return s.uniteEvents(t, classes) })
 	// Many programs ignore the reply. After a refusal, an agent sends the command again, which is
@@ -77,15 +82,6 @@ func (c *call) addEventsAtActive(classes keyspace.Class) error {
 	return err
 }
 
-// effectiveEvents returns the classes that apply, given the setting in the group's state.
-func (s *Server) effectiveEvents(value string, stored bool) keyspace.Class {
-	if !stored {
-		value = s.opts.Events
-	}
-	classes, _ := keyspace.ParseClasses(value) // both were checked when they were set
-	return classes
-}
-
 // uniteEvents stores and applies the union of added and the effective classes. It runs under the
 // sequencer lock, or two programs that start together could remove each other's classes.
 func (s *Server) uniteEvents(t *kv.Txn, added keyspace.Class) error {
@@ -93,9 +89,14 @@ func (s *Server) uniteEvents(t *kv.Txn, added keyspace.Class) error {
 	if err != nil {
 		return err
 	}
-	effective := s.effectiveEvents(value, stored)
+	if !stored {
+		value = s.opts.Events
+	}
+	effective, _ := keyspace.ParseClasses(value) // both were checked when they were set
 	union := (effective | added).String()
-	if added&^effective != 0 { // some programs repeat the command on each connection
+	// Some programs repeat the command on each connection. The first is stored even if it adds
+	// nothing, because the next active may have another client.events.
+	if !stored || added&^effective != 0 {
 		if err := t.StoreSetting(keyspace.Parameter, union); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 
 	"repld/internal/redis/acl"
 	"repld/test/support/bubble"
+	"repld/wal"
 )
 
 const (
@@ -47,12 +48,18 @@ func TestEventsRule(t *testing.T) {
 	})
 }
 
-func TestRepeatedEventsAreNotLogged(t *testing.T) {
+// The next active may have another client.events, so the first command is stored in any case.
+func TestOnlyRepeatedEventsAreNotLogged(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newEventsNode(t, acl.EventsRule)
-		before := n.state.Committed()
+		logEnd := func() wal.LSN {
+			n.state.mu.Lock()
+			defer n.state.mu.Unlock()
+			return n.state.mu.end.LSN
+		}
+		before := logEnd()
 		expect(t, n.client("app").pipeline(setEvents+"Ex", setEvents+"E"), "+OK", "+OK")
-		if now := n.state.Committed(); now != before {
+		if now := logEnd(); now != before+1 {
 			t.Errorf("the log has grown from %d to %d", before, now)
 		}
 	})
@@ -92,6 +99,19 @@ func TestAgentNeedsTheEventsRule(t *testing.T) {
 	})
 }
 
+// Rule 5
+func TestAgentLosesItsStreamWithTheEventsRule(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := newEventsNode(t, acl.EventsRule)
+		l := n.stream("app").link()
+		expectStarts(t, l.do(setEvents+"K"), "+OK")
+		n.SetACL(mustParseUsers(t, agentUsers))
+		if !l.isClosed() {
+			t.Error("the link keeps a right that its user has lost")
+		}
+	})
+}
+
 // Rule 2
 func TestAgentOnlyAddsEvents(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -100,6 +120,11 @@ func TestAgentOnlyAddsEvents(t *testing.T) {
 		expect(t, c.pipeline(setEvents+"Kg", getEvents), "+OK", eventsReply("gxKE"))
 		expect(t, c.pipeline("MULTI", setEvents+"l", "EXEC", getEvents)[2:], "[+OK]", eventsReply("glxKE"))
 		expectStarts(t, c.pipeline(setEvents+"A timeout 1"), "-NOPERM an agent")
+		l := newEventsNode(t, "").stream("root").link()
+		for _, line := range []string{setEvents + "A timeout 1", "REPLD.ONCE id 1000 " + setEvents + "A timeout 1"} {
+			expectStarts(t, l.do(line), "-ERR")
+		}
+		expectStarts(t, l.do("MULTI", setEvents+"A timeout 1", "EXEC"), "+OK", "-ERR", "-EXECABORT")
 	})
 }
 
