@@ -144,6 +144,13 @@ groups:
         annotations:
           summary: "The limit {{ $labels.limit }} has refused writes on {{ $labels.node }}"
           action: "Run replctl status to see the command and the remedy."
+      - alert: RepldAgentNotReady
+        expr: repld_agent_ready == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "The agent {{ $labels.instance }} reaches no active, or has lost its socket"
+          action: "Read the cause in its log or at its /readyz. If all agents are affected, run replctl status."
       - alert: RepldBackup
         expr: repld_archive_failed == 1 or repld_archive_lag_seconds > 600
         for: 5m

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -176,6 +177,7 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 	if st.Slots != "" {
 		_, _ = fmt.Fprintf(w, "hash slots: %s\n", st.Slots)
 	}
+	agentsText(w, st)
 	failoverText(w, st)
 	lastVerifyText(w, st)
 	recoveryText(w, st)
@@ -192,6 +194,26 @@ func statusTable(w io.Writer, st admin.ClusterStatus) {
 		fmt.Fprintf(w, "note: %s\n", text)
 	}
 	printResumeSteps(w, "to resume writes", st.Remedies)
+}
+
+// agentsText prints the agents, if there are any. Each connects to every data node that it reaches,
+// so the node with the most is asked.
+func agentsText(w io.Writer, st admin.ClusterStatus) {
+	most, releases := 0, []string(nil)
+	for _, n := range st.Nodes {
+		agents := admin.ValueOrZero(n.Load).Agents
+		total, parts := 0, []string(nil)
+		for _, release := range slices.Sorted(maps.Keys(agents)) {
+			total += agents[release]
+			parts = append(parts, fmt.Sprintf("%d of release %s", agents[release], escape.Line(release)))
+		}
+		if total > most {
+			most, releases = total, parts
+		}
+	}
+	if most > 0 {
+		fmt.Fprintf(w, "agents: %d (%s)\n", most, strings.Join(releases, ", "))
+	}
 }
 
 func printResumeSteps(w io.Writer, heading string, remedies []string) {

@@ -71,6 +71,19 @@ func TestStatusOfSingleNode(t *testing.T) {
 	}
 }
 
+func TestStatusCountsEachAgentOnce(t *testing.T) {
+	st := admin.ClusterStatus{Active: "a", Nodes: []admin.NodeStatus{
+		{Node: "a", Load: &admin.NodeLoad{Agents: map[string]int{"0.9.0": 1}}},
+		{Node: "b", Load: &admin.NodeLoad{Agents: map[string]int{"0.9.0": 1, "0.9.1": 2}}},
+		{Node: "w"},
+	}}
+	var out strings.Builder
+	statusTable(&out, st)
+	if !strings.Contains(out.String(), "\nagents: 3 (1 of release 0.9.0, 2 of release 0.9.1)\n") {
+		t.Error(&out)
+	}
+}
+
 func TestStatusOfNewArchiver(t *testing.T) {
 	for want, a := range map[string]admin.ArchiveStatus{
 		"a is starting to archive": {},

@@ -15,6 +15,7 @@ import (
 	"repld/internal/base/discovery"
 	"repld/internal/base/membudget"
 	"repld/internal/base/sleep"
+	"repld/internal/base/unixsocket"
 	"repld/internal/base/userfolder"
 	"repld/internal/redis/backend"
 	"repld/internal/redis/server"
@@ -53,6 +54,8 @@ const (
 	reloadInterval = 2 * time.Second
 	// trimInterval is how long a link may be unused. The active counts each as a client.
 	trimInterval = 5 * time.Second
+	// readyInterval separates the checks for the log. No failover spans two of them.
+	readyInterval = 5 * time.Second
 	// stopTimeout is how long a stop waits for the requests in flight. It covers a failover.
 	stopTimeout = 25 * time.Second
 )
@@ -60,6 +63,7 @@ const (
 // Agent is the running state of one agent.
 type Agent struct {
 	o        Options
+	repeated *connlimit.LogLimiter
 	server   *server.Server
 	cluster  *cluster
 	folder   folderWatch
@@ -71,8 +75,11 @@ type Agent struct {
 func New(o Options) (*Agent, error) {
 	o.EnsureDefaults()
 	a := &Agent{o: o, reload: make(chan struct{}, 1), cluster: newCluster(o)}
+	a.repeated = connlimit.NewLogLimiter(o.Logger, nil)
 	var err error
-	a.server, err = server.NewAgent(server.Options{Memory: o.Memory, Files: o.Files, Logger: o.Logger}, a.cluster)
+	a.server, err = server.NewAgent(server.Options{
+		Memory: o.Memory, Files: o.Files, Logger: o.Logger, LogLimiter: a.repeated,
+	}, a.cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -96,6 +103,7 @@ func (a *Agent) Reload() {
 func (a *Agent) Run(ctx context.Context) (err error) {
 	// The requests in flight need the streams, so those end last.
 	work, stopWork := context.WithCancel(context.Background())
+	defer a.repeated.Close()
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stopWork()
@@ -106,6 +114,7 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 			a.server.CloseUnusedLinks()
 		}
 	})
+	running.Go(func() { a.logOutages(work) })
 	failed := make(chan error, 2)
 	serve := func(l net.Listener, login bool) {
 		if l != nil {
@@ -130,10 +139,28 @@ func (a *Agent) Run(ctx context.Context) (err error) {
 	return nil
 }
 
+// logOutages logs why the agent is not ready, once that lasts, and then every minute.
+func (a *Agent) logOutages(ctx context.Context) {
+	for failures := 0; sleep.For(ctx, readyInterval) == nil; {
+		err := a.Ready()
+		if err == nil && failures > 1 {
+			a.o.Logger.Info("the agent serves again")
+		}
+		if failures++; err == nil {
+			failures = 0
+		} else if failures > 1 && !a.stopping.Load() {
+			a.repeated.Log("", "the agent cannot serve", slog.Any("error", err))
+		}
+	}
+}
+
 // Ready returns why a command would now wait or fail, or nil.
 func (a *Agent) Ready() error {
 	if a.stopping.Load() {
 		return errors.New("the agent is stopping")
+	}
+	if unixsocket.IsUnlinked(a.o.Socket) {
+		return fmt.Errorf("the socket file %s was removed or replaced: restart the agent", a.o.Socket.Addr())
 	}
 	if err := a.cluster.Obstacle(); err != nil {
 		return err

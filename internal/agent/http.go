@@ -12,7 +12,7 @@ import (
 )
 
 // Handler serves /livez, /readyz and /metrics. /readyz returns 503 and the cause while the agent
-// reaches no active.
+// is not [Agent.Ready].
 func (a *Agent) Handler() http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collectors.NewGoCollector())
@@ -54,6 +54,8 @@ func (a *Agent) collect(out chan<- prometheus.Metric) {
 	counter("agent_active_changes_total", "actives that the agent has followed", float64(a.cluster.changes.Load()))
 	counter("agent_commands_total", "commands that the agent has answered", float64(stats.Commands))
 	counter("agent_errors_total", "commands that the agent has answered with an error", float64(stats.Errors))
+	counter("agent_refusals_total", "commands and connections refused for lack of rights, memory or an active",
+		float64(a.server.AgentRefusals()))
 	counter("agent_unknown_outcomes_total", "requests of the agent whose outcome could not be determined", float64(stats.UnknownOutcomes))
 }
 

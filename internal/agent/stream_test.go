@@ -3,6 +3,7 @@ package agent
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
@@ -53,6 +54,19 @@ func TestRefusedHandshake(t *testing.T) {
 		<-served
 		if sent := strings.Join(got, ""); !strings.HasPrefix(`["AUTH" "app" "pw"]["REPLD.LINKS" "1" "0.9.0"]`, sent) {
 			t.Errorf("the agent has sent %s", sent)
+		}
+	}
+}
+
+// A node's ports for peers, Sentinel clients and HTTP.
+func TestWrongPortIsNamed(t *testing.T) {
+	for _, err := range []error{
+		&net.OpError{Op: "remote error", Err: tls.AlertError(42)},
+		errorReply("ERR unknown command 'REPLD.LINKS'"),
+		tls.RecordHeaderError{Msg: "first record does not look like a TLS handshake"},
+	} {
+		if got := explain(err, "app"); !strings.Contains(got.Error(), "REDIS_NODES has the port") {
+			t.Errorf("%v: got %v", err, got)
 		}
 	}
 }

@@ -322,7 +322,7 @@ func TestAgentFollowsPasswords(t *testing.T) {
 		}
 		a := s.startAgent("typo", "a", "b", "c")
 		time.Sleep(2 * time.Minute)
-		if lines, dials := a.counts("wrong password"); lines != 1 || dials > 3*10 {
+		if lines, dials := a.counts("rejects this agent"); lines != 1 || dials > 3*10 {
 			t.Errorf("%d errors and %d logins in two minutes", lines, dials)
 		}
 		a.setFolder("pw", "a", "b", "c")

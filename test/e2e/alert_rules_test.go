@@ -61,6 +61,7 @@ var troubles = []struct{ alert, metric, labels, well, ill string }{
 	{"RepldLag", "repld_lag_seconds", "", "0.1", "30"},
 	{"RepldDoesNotCount", "repld_voter", "", "1", "0"},
 	{"RepldSetAside", "repld_diverged", "", "0", "1"},
+	{"RepldAgentNotReady", "repld_agent_ready", "", "1", "0"},
 	{"RepldBackup", "repld_archive_failed", "", "0", "1"},
 	{"RepldBackup", "repld_archive_lag_seconds", "", "10", "900"},
 	{"RepldBackupOld", "repld_backup_timestamp_seconds", "", "-86400", "-172800"},

@@ -43,9 +43,14 @@ func TestDashboard(t *testing.T) {
 	c := cluster.Processes(t, cluster.Spec{Nodes: cluster.Hot("a", "b", "c"), K: 1, Automatic: true, Token: "{store: raft}", Web: true})
 	active, _ := c.WaitActive(0, time.Minute)
 	dir, addr := t.TempDir(), cluster.FreeAddr(t)
+	settings := "REDIS_INSECURE=true\nREDIS_NODES=" + cluster.FreeAddr(t) + "\n"
+	cluster.Must(t, os.WriteFile(filepath.Join(dir, "connection.env"), []byte(settings), 0o600))
+	agentWeb := cluster.FreeAddr(t)
+	c.StartAgent(dir, "--http", agentWeb)
 	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%s]\n"+
-		"scrape_configs:\n  - job_name: repld\n    static_configs: [{targets: [%s, %s, %s]}]\n",
-		rules, c.Node("a").Web, c.Node("b").Web, c.Node("c").Web)
+		"scrape_configs:\n  - job_name: repld\n    static_configs: [{targets: [%s, %s, %s]}]\n"+
+		"  - job_name: repld-agent\n    static_configs: [{targets: [%s]}]\n",
+		rules, c.Node("a").Web, c.Node("b").Web, c.Node("c").Web, agentWeb)
 	if err := os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -104,11 +104,22 @@ type unixListener struct {
 // Addr returns the socket's path.
 func (l *unixListener) Addr() net.Addr { return &net.UnixAddr{Name: l.path, Net: "unix"} }
 
+func (l *unixListener) hasFile() bool {
+	now, err := os.Lstat(l.path)
+	return err == nil && os.SameFile(now, l.own)
+}
+
+// IsUnlinked reports whether l is a result of [Listen] that its path no longer leads to.
+func IsUnlinked(l net.Listener) bool {
+	own, ok := l.(*unixListener)
+	return ok && !own.hasFile()
+}
+
 // Close stops listening and removes the file, unless it has been replaced. Further calls do
 // nothing.
 func (l *unixListener) Close() error {
 	l.once.Do(func() {
-		if now, err := os.Lstat(l.path); err == nil && os.SameFile(now, l.own) {
+		if l.hasFile() {
 			l.err = os.Remove(l.path)
 		}
 		l.err = errors.Join(l.err, l.Listener.Close())

@@ -28,6 +28,8 @@ type NodeLoad struct {
 	// are no alarms, and CONFIG RESETSTAT keeps them.
 	RefusedWrites []writelimit.Refusals `json:"refused_writes,omitempty"`
 	ClientLimit   ClientLimit           `json:"client_limit,omitzero"`
+	// Agents counts the agents that are connected to this node, by their release.
+	Agents map[string]int `json:"agents,omitempty"`
 
 	// The requests of this node's clients by their duration. CONFIG RESETSTAT keeps them.
 	ReadLatency  latency.Buckets `json:"read_latency,omitzero"`

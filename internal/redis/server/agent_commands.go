@@ -31,7 +31,8 @@ func agentRouteOf(cmd *commands.Command) agentRoute {
 	case "ping", "echo", "select", "multi", "unwatch":
 		return routeEither
 	case "exec", "info", "role", "time", "lastsave", "script|kill", "function|kill", "config|get", "module|list",
-		"memory|stats", "memory|purge", "acl|whoami", "acl|cat", "acl|genpass", "repld.history":
+		"memory|stats", "memory|purge", "acl|whoami", "acl|cat", "acl|genpass", "repld.history",
+		"slowlog|get", "slowlog|len":
 		return routeActive
 	case "config|set": // unless it [administers]
 		return routeActive

@@ -50,6 +50,7 @@ type agentServer struct {
 	// release.
 	numbersAll atomic.Bool
 	arrivals   arrivals
+	refusals   atomic.Uint64 // see [Session.noteErrorOnAgent]
 }
 
 // NewAgent returns a server that forwards all commands with data. Call [Server.SetAgentLogins], and
@@ -57,6 +58,7 @@ type agentServer struct {
 func NewAgent(o Options, r Remote) (*Server, error) {
 	o.Backend, o.Forward, o.Messages = agentBackend{remote: r}, r, r
 	o.MaxBatch = forward.MaxAgentQuery // one query must reach the end of any request
+	o.SlowlogThreshold = -1            // it would measure round trips; SLOWLOG runs on the active
 	o.StateVersion = func() int { return layout.PositionVersion6 }
 	o.Modules = func() layout.ModuleSet { return r.Report().Modules }
 	o.ACL = new(acl.List) // so that nobody logs in before there are passwords
@@ -72,6 +74,7 @@ func NewAgent(o Options, r Remote) (*Server, error) {
 	case !errors.Is(err, errors.ErrUnsupported):
 		return nil, errors.Join(err, s.Close())
 	}
+	s.watchIsolation() // now, so that the first client's PING knows of an outage
 	return s, nil
 }
 
@@ -132,6 +135,10 @@ func (a *agentServer) unsentError(end ending.Reason) *resp.Error {
 	if why == nil {
 		why = errors.New("it has not answered in time")
 	}
+	return noActiveError(why)
+}
+
+func noActiveError(why error) *resp.Error {
 	text := commands.SingleLine("The agent reaches no active, so nothing was done: " + why.Error())
 	return &resp.Error{Code: "MASTERDOWN", Message: text}
 }

@@ -38,6 +38,24 @@ func TestAgentAnswersLikeTheActive(t *testing.T) {
 	})
 }
 
+func TestAgentShowsTheSlowLogOfTheActive(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		n := newAgentNode(t, Options{})
+		agent, connect := newTestAgent(t, n.stream("root"))
+		c := connect()
+		n.state.done <- func() { time.Sleep(time.Second) } // delays the next reply, but no execution
+		expect(t, c.pipeline("INCR n"), ":1")
+		expect(t, c.pipeline("SLOWLOG LEN"), ":0")
+		n.slowlog.Threshold.Store(0)
+		c.do("INCR counted")
+		if got := c.do("SLOWLOG GET"); !strings.Contains(got, "counted") || agent.slowlog.IsSlow(time.Hour) {
+			t.Errorf("got %s, or the agent has a slow log too", got)
+		}
+		_, connect = newTestAgent(t, n.stream("app"))
+		expectStarts(t, append(connect().pipeline("SLOWLOG GET"), c.do("SLOWLOG RESET")), "-NOPERM this user", "-NOPERM an agent")
+	})
+}
+
 func TestAgentLogins(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		agent, _ := newTestAgent(t, newAgentNode(t, Options{}).stream("app"))

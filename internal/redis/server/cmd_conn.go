@@ -10,6 +10,9 @@ import (
 )
 
 func cmdPing(c *call) error {
+	if outage := c.s.srv.outageOfAgent(); outage != nil {
+		return c.Fail(outage.Error())
+	}
 	if c.s.info.Subscribed() && c.W.Proto() == 2 && len(c.Args) < 3 { // formatted like a message
 		c.W.Array(2)
 		c.W.BulkString("pong")

@@ -84,6 +84,7 @@ func (s *Session) recordCommandStats(e *batchEntry, executed, failed bool) {
 		s.srv.stats.Errors.Add(1)
 		s.blockWrites(e)
 		s.router.noteRedirect(s.out.Bytes()[e.from:e.to])
+		s.noteErrorOnAgent(e, s.out.Bytes()[e.from:e.to])
 	}
 	if !executed || s.blocker.stillBlocked() {
 		return
