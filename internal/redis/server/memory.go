@@ -64,7 +64,23 @@ const (
 	maxMemoryRestarts = 16
 )
 
-var errNoMemoryForClient = fmt.Errorf("%w for limits.memory: close some, or raise it", connlimit.ErrFull)
+var errNoMemoryForClient = fmt.Errorf("%w for the memory budget", connlimit.ErrFull)
+
+// noMemoryForClient returns errNoMemoryForClient with its remedy.
+func (s *Server) noMemoryForClient() error {
+	return fmt.Errorf("%w: close some, or raise %s", errNoMemoryForClient, s.memorySetting())
+}
+
+// agentMemorySetting sets the memory budget of an agent.
+const agentMemorySetting = "the agent's --limits-memory"
+
+// memorySetting names what sets the memory budget of this process.
+func (s *Server) memorySetting() string {
+	if s.agent != nil {
+		return agentMemorySetting
+	}
+	return "limits.memory"
+}
 
 func (m *sessionMemory) init(s *Session) {
 	m.s = s
@@ -109,7 +125,8 @@ func (m *sessionMemory) Evict(held int64) {
 	if cut == nil {
 		return // it has closed meanwhile
 	}
-	srv.opts.LogLimiter.Log("memory", "client disconnected: it holds the most memory; make it read its replies, or raise limits.memory",
+	srv.opts.LogLimiter.Log("memory",
+		"client disconnected: it holds the most memory; make it read its replies, or raise "+srv.memorySetting(),
 		slog.Int64("client", client.ID), slog.String("addr", client.Addr), slog.Int64("bytes", held))
 	m.s.end.Record(ending.OverLimit)
 	cut()
@@ -255,13 +272,14 @@ func (m *sessionMemory) refuseRequest() {
 
 // refusal counts and logs a command that lacks memory, and returns its error.
 func (m *sessionMemory) refusal(bytes int) error {
-	o := &m.s.srv.opts
+	o, setting := &m.s.srv.opts, m.s.srv.memorySetting()
 	o.Memory.CountRefusal()
-	o.LogLimiter.Log(m.s.identity.host(), "command refused: not enough memory; raise limits.memory",
+	o.LogLimiter.Log(m.s.identity.host(), "command refused: not enough memory; raise "+setting,
 		slog.Int64("client", m.s.info.ID), slog.Int("bytes", bytes))
 	return writelimit.Memory.Mark(
-		resp.Errorf("OOM", "this command needs at least %s of memory, which is not available within limits.memory (%s). "+
-			"Nothing was done: split it, or raise limits.memory", bytesize.Format(int64(bytes)), bytesize.Format(o.Memory.Total())))
+		resp.Errorf("OOM", "this command needs at least %s of memory, which is not available within %s (%s). "+
+			"Nothing was done: split it, or raise %[2]s",
+			bytesize.Format(int64(bytes)), setting, bytesize.Format(o.Memory.Total())))
 }
 
 // reserveQueued asks for the memory of one more command in a transaction.
