@@ -178,7 +178,11 @@ func expectStarts(t *testing.T, got []string, want ...string) {
 
 // newTestAgent returns the server of an agent, and a function that connects a client to it.
 func newTestAgent(t *testing.T, r Remote) (*Server, func() *peer) {
-	s, err := NewAgent(Options{ForwardWait: simulatedWait}, r)
+	return newTestAgentWith(t, Options{ForwardWait: simulatedWait}, r)
+}
+
+func newTestAgentWith(t *testing.T, o Options, r Remote) (*Server, func() *peer) {
+	s, err := NewAgent(o, r)
 	if err != nil {
 		t.Fatal(err)
 	}

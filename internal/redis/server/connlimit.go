@@ -26,12 +26,15 @@ func (s *Server) initLimiters() {
 	socket := tcp
 	socket.Reserved.Percent = socketReservedPercent
 	tcp.CheckMemory = s.checkMemoryForClient
+	if s.agent != nil { // a node keeps its socket open for the operator
+		socket.CheckMemory = tcp.CheckMemory
+	}
 	s.limiters = connLimiters{socket: connlimit.New(socket), tcp: connlimit.New(tcp)}
 }
 
 func (s *Server) checkMemoryForClient() error {
 	if s.spareClients() == 0 {
-		return errNoMemoryForClient
+		return s.noMemoryForClient()
 	}
 	return nil
 }
