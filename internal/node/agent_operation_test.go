@@ -88,7 +88,7 @@ func TestAgentFailsPingInAnOutage(t *testing.T) {
 	}
 }
 
-// R15: a cluster that was set up again looks like a replaced active, so only an operator can decide.
+// R15: a cluster that was set up again looks like a replaced active, so an operator must decide.
 func TestAgentLogsThatItsClusterIsNew(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newAgentSite(t)

@@ -19,8 +19,10 @@ type pace struct {
 
 func (p pace) attempt(ctx context.Context) error {
 	_, err := RacingDialer{
-		Lookup: func(ctx context.Context, _ string) ([]string, error) { return []string{"ip"}, sleep.For(ctx, p.lookup) },
-		Dial:   func(ctx context.Context, _, _ string) (net.Conn, error) { return nil, sleep.For(ctx, p.connect) },
+		Lookup: func(ctx context.Context, _ string) ([]string, error) {
+			return []string{"ip"}, sleep.For(ctx, p.lookup)
+		},
+		Dial: func(ctx context.Context, _, _ string) (net.Conn, error) { return nil, sleep.For(ctx, p.connect) },
 	}.DialContext(ctx, "tcp", "name:1")
 	for _, step := range p.later {
 		if err == nil {
@@ -43,13 +45,13 @@ func TestOpener(t *testing.T) {
 		paces []pace // of each attempt; the last one repeats
 		want  outcome
 	}{
-		"a silent first name server":  {[]pace{{lookup: 5 * s}}, outcome{5 * s, 1, 1, false}},
-		"no name server":              {[]pace{{lookup: never}}, outcome{longStep, 0, 1, false}},
-		"a silent machine":            {[]pace{{lookup: 5 * s, connect: never}}, outcome{6 * s, 0, 1, false}},
-		"steps that make progress":    {[]pace{steps(most, most, most)}, outcome{3 * most, 1, 1, false}},
-		"a busy node":                 {[]pace{steps(3 * most)}, outcome{3 * most, 1, 3, true}},
-		"another node at the address": {[]pace{steps(never), steps(never), steps(most)}, outcome{2*s + most, 3, 3, true}},
-		"a frozen node":               {[]pace{steps(never), steps(most, never)}, outcome{s + longStep, 0, 17, true}},
+		"a silent name server": {[]pace{{lookup: 5 * s}}, outcome{5 * s, 1, 1, false}},
+		"no name server":       {[]pace{{lookup: never}}, outcome{longStep, 0, 1, false}},
+		"a silent machine":     {[]pace{{lookup: 5 * s, connect: never}}, outcome{6 * s, 0, 1, false}},
+		"steady progress":      {[]pace{steps(most, most, most)}, outcome{3 * most, 1, 1, false}},
+		"a busy node":          {[]pace{steps(3 * most)}, outcome{3 * most, 1, 3, true}},
+		"a balancer":           {[]pace{steps(never), steps(never), steps(most)}, outcome{2*s + most, 3, 3, true}},
+		"a frozen node":        {[]pace{steps(never), steps(most, never)}, outcome{s + longStep, 0, 17, true}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var got outcome

@@ -30,7 +30,8 @@ func (u *User) DenyReason(t *commands.Table, cmd *commands.Command, args [][]byt
 	case d == nil:
 		return ""
 	case d.Reason == ReasonCommand && ConcernsOnlyEvents(cmd, args):
-		return prefix + "run the '" + d.Object + "' command. To allow it for keyspace events, " + u.HowToGrant(EventsRule)
+		return prefix + "run the '" + d.Object + "' command. To allow it for keyspace events, " +
+			u.HowToGrant(EventsRule)
 	case d.Reason == ReasonCommand:
 		return prefix + "run the '" + d.Object + "' command"
 	default:

@@ -76,7 +76,8 @@ const InvalidEventClass = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'.
 
 // FailSet answers a CONFIG SET that has failed because of the named parameter.
 func FailSet(c *commands.Call, name, problem string) error {
-	return c.Fail(commands.SingleLine("ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + problem))
+	text := "ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + problem
+	return c.Fail(commands.SingleLine(text))
 }
 
 // rejectChanges returns a copy of p that accepts only its initial value.

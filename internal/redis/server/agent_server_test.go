@@ -43,7 +43,7 @@ func TestAgentShowsTheSlowLogOfTheActive(t *testing.T) {
 		n := newAgentNode(t, Options{})
 		agent, connect := newTestAgent(t, n.stream("root"))
 		c := connect()
-		n.state.done <- func() { time.Sleep(time.Second) } // delays the next reply, but no execution
+		n.state.done <- func() { time.Sleep(time.Second) } // delays only the next reply
 		expect(t, c.pipeline("INCR n"), ":1")
 		expect(t, c.pipeline("SLOWLOG LEN"), ":0")
 		n.slowlog.Threshold.Store(0)
@@ -52,7 +52,8 @@ func TestAgentShowsTheSlowLogOfTheActive(t *testing.T) {
 			t.Errorf("got %s, or the agent has a slow log too", got)
 		}
 		_, connect = newTestAgent(t, n.stream("app"))
-		expectStarts(t, append(connect().pipeline("SLOWLOG GET"), c.do("SLOWLOG RESET")), "-NOPERM this user", "-NOPERM an agent")
+		expectStarts(t, connect().pipeline("SLOWLOG GET"), "-NOPERM this user")
+		expectStarts(t, c.pipeline("SLOWLOG RESET"), "-NOPERM an agent")
 	})
 }
 

@@ -30,7 +30,8 @@ func TestEventsRule(t *testing.T) {
 		expect(t, app.pipeline(getEvents, setEvents+"Kg", getEvents), eventsReply("xE"), "+OK", eventsReply("gxKE"))
 		app.send(string(encode("config", "set", "NOTIFY-KEYSPACE-EVENTS", "")))
 		expect(t, []string{app.reply(), app.do(getEvents)}, "+OK", eventsReply("gxKE"))
-		expect(t, app.pipeline("MULTI", setEvents+"l", setEvents+"s", "EXEC", getEvents)[3:], "[+OK +OK]", eventsReply("glsxKE"))
+		expect(t, app.pipeline("MULTI", setEvents+"l", setEvents+"s", "EXEC", getEvents)[3:],
+			"[+OK +OK]", eventsReply("glsxKE"))
 		for _, line := range []string{
 			setEvents + "A maxclients 1", "CONFIG SET maxclients 1", "CONFIG SET json-enabled yes",
 			getEvents + " dir", "CONFIG GET *", "CONFIG GET notify-*", "CONFIG RESETSTAT",
@@ -70,7 +71,8 @@ func TestEventsRuleIsStoredAndRemoved(t *testing.T) {
 	set, _ := table.Lookup([][]byte{[]byte("config"), []byte("set")})
 	for rules, want := range map[string]bool{
 		"RULE": true, "+@all -@admin RULE -select +select -flushall": true, "RULE +@read": true,
-		"RULE -@admin": false, "RULE -config": false, "RULE -config|set": false, "RULE -@all": false, "RULE reset": false,
+		"RULE -@admin": false, "RULE -config": false, "RULE -config|set": false,
+		"RULE -@all": false, "RULE reset": false,
 	} {
 		stored, err := acl.Edit(table, "u", "", strings.Fields(strings.Replace(rules, "RULE", acl.EventsRule, 1)))
 		if err != nil {
@@ -91,7 +93,8 @@ func TestAgentNeedsTheEventsRule(t *testing.T) {
 		_, connect := newTestAgent(t, n.stream("app"))
 		_, step, _ := strings.Cut(connect().do(setEvents+"KEA"), "keyspace events, add ")
 		rule, where, _ := strings.Cut(step, " ")
-		if log := n.client("root").do("ACL LOG"); !strings.Contains(log, "config|set") || !strings.Contains(where, "of app") {
+		log := n.client("root").do("ACL LOG")
+		if !strings.Contains(log, "config|set") || !strings.Contains(where, "of app") {
 			t.Fatalf("the step is %q, and ACL LOG has %s", step, log)
 		}
 		_, connect = newTestAgent(t, newEventsNode(t, rule).stream("app"))
