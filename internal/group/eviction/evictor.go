@@ -65,6 +65,7 @@ type Evictor struct {
 	compared   atomic.Bool           // this active has tried to store the configured limit
 	evicted    atomic.Uint64
 	sweeper    atomic.Pointer[sweeper] // nil unless this node is active under an LRU policy
+	opened     chan struct{}           // wakes RunLimitUpdates
 
 	nextPoll time.Time // when the peers may be asked again; belongs to RunLimitUpdates
 
@@ -79,7 +80,7 @@ type Evictor struct {
 
 // New returns an Evictor.
 func New(o Options) *Evictor {
-	e := &Evictor{o: o, uncounted: background.Growth{Allowed: allowedGrowth}}
+	e := &Evictor{o: o, opened: make(chan struct{}, 1), uncounted: background.Growth{Allowed: allowedGrowth}}
 	e.configured.Store(&o.Limit)
 	return e
 }

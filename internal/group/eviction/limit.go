@@ -43,6 +43,15 @@ func (e *Evictor) relaxesStored(l Limit) bool {
 	return open && !l.Equal(size.Limit) && relaxes(l, size.Limit)
 }
 
+// Opened is called when this node has become the active. Until it tracks the use of keys, it evicts
+// none, and the keys that clients use meanwhile would count as the oldest.
+func (e *Evictor) Opened() {
+	select {
+	case e.opened <- struct{}{}:
+	default:
+	}
+}
+
 // RunLimitUpdates stores the configured limit when that is due, until ctx ends. It is not a
 // background job, because it waits for other nodes.
 func (e *Evictor) RunLimitUpdates(ctx context.Context) error {
@@ -51,6 +60,7 @@ func (e *Evictor) RunLimitUpdates(ctx context.Context) error {
 	for {
 		select {
 		case <-t.C:
+		case <-e.opened:
 		case <-ctx.Done():
 			return nil
 		}
