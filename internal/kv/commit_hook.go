@@ -9,6 +9,10 @@ import (
 // if the record changes nothing. fn is not called if the record is discarded.
 func (t *Txn) OnAppend(fn func(wal.LSN)) { t.appendHooks = append(t.appendHooks, fn) }
 
+// OnEnd registers fn to be called when the record is appended or discarded, after the functions of
+// [Txn.OnAppend].
+func (t *Txn) OnEnd(fn func()) { t.endHooks = append(t.endHooks, fn) }
+
 // runAppendHooks calls the functions registered with OnAppend.
 func (t *Txn) runAppendHooks(lsn wal.LSN) {
 	for _, fn := range t.appendHooks {

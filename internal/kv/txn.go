@@ -89,6 +89,7 @@ type Txn struct {
 	conversion bool // see MarkConversion
 
 	appendHooks []func(wal.LSN) // see OnAppend
+	endHooks    []func()        // see OnEnd
 	cost        *Cost           // set during Measure
 
 	sweeps      bool                  // the record removes unreferenced rows
@@ -433,6 +434,10 @@ func (t *Txn) end() {
 	t.taking, t.isSalvage, t.libraries = false, false, false
 	clear(t.appendHooks)
 	t.appendHooks = t.appendHooks[:0]
+	for _, fn := range t.endHooks {
+		fn()
+	}
+	t.endHooks = nil
 	t.payload.Reset(nil)
 	t.encoder.Release()
 	t.superseded, t.compacted = 0, 0

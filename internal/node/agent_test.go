@@ -13,6 +13,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -34,6 +35,7 @@ type agentSite struct {
 	peers   *lan
 	clients *memnet.Network
 	ports   map[string]*memnet.Endpoint // by node
+	slow    atomic.Bool                 // each write on that network takes up to 20 ms
 }
 
 func appUser(t *testing.T, passwords ...string) *acl.List {
@@ -47,9 +49,14 @@ func appUser(t *testing.T, passwords ...string) *acl.List {
 }
 
 func newAgentSite(t *testing.T) *agentSite {
-	s := &agentSite{ports: map[string]*memnet.Endpoint{}, clients: memnet.NewNetwork(memnet.Options{
-		Latency: func(_, _ string) time.Duration { return lanDelay(0) }, Refused: syscall.ECONNREFUSED,
-	})}
+	s := &agentSite{ports: map[string]*memnet.Endpoint{}}
+	latency := func(_, _ string) time.Duration {
+		if s.slow.Load() {
+			return rand.N(20 * time.Millisecond)
+		}
+		return lanDelay(0)
+	}
+	s.clients = memnet.NewNetwork(memnet.Options{Latency: latency, Refused: syscall.ECONNREFUSED})
 	s.cluster, s.peers = newAutoCluster(t, func(_ string, o *Options) {
 		useDefaultHeartbeats(o)
 		o.Client.ACL = appUser(t, "pw")
@@ -80,6 +87,7 @@ type testAgent struct {
 	*agent.Agent
 	t           *testing.T
 	socket, tcp *socket
+	machine     *memnet.Endpoint
 	stop        func()
 
 	mu     sync.Mutex
@@ -94,6 +102,7 @@ func (s *agentSite) startAgent(password string, nodes ...string) *testAgent {
 	a := &testAgent{t: s.t, socket: listenUnix(s.t), tcp: tcp}
 	a.setFolder(password, nodes...)
 	machine := s.clients.Attach(newMemAddr("tcp").Name)
+	a.machine = machine
 	a.Agent, err = agent.New(agent.Options{
 		Socket: a.socket.Listener, TCP: tcp.Listener, Logger: slog.New(slog.NewTextHandler(a, nil)),
 		Read: func() (userfolder.Folder, error) {

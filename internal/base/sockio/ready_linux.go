@@ -37,6 +37,14 @@ func (s *ReadySet) Add(conn syscall.RawConn, id int64) (err error) {
 	return errors.Join(closed, err)
 }
 
+// Remove removes a connection, which may have been closed.
+func (s *ReadySet) Remove(conn syscall.RawConn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// Each fails only if one of the two is closed, which has removed it.
+	_ = conn.Control(func(fd uintptr) { _ = unix.EpollCtl(s.fd, unix.EPOLL_CTL_DEL, int(fd), nil) })
+}
+
 // AppendReady appends the IDs of up to [MaxBatch] connections that have input. It does not block.
 func (s *ReadySet) AppendReady(ids []int64) []int64 {
 	s.mu.Lock()

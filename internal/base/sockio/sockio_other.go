@@ -35,6 +35,7 @@ func (*Poller) WatchPeerReads(syscall.RawConn, int64, bool) error { return error
 func NewReadySet() (*ReadySet, error) { return nil, errors.ErrUnsupported }
 
 func (*ReadySet) Add(syscall.RawConn, int64) error { return errors.ErrUnsupported }
+func (*ReadySet) Remove(syscall.RawConn)           {}
 func (*ReadySet) AppendReady(ids []int64) []int64  { return ids }
 func (*ReadySet) Close()                           {}
 

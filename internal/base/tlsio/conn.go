@@ -69,6 +69,13 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return c.tls.Read(b)
 }
 
+// ReadAfter is like Read, but calls before ahead of each read of the socket, and fails with it.
+func (c *Conn) ReadAfter(before func() error, b []byte) (int, error) {
+	c.records.beforeRead = before
+	defer func() { c.records.beforeRead = nil }()
+	return c.Read(b)
+}
+
 // Write implements net.Conn. If the records of the last [Conn.Encrypt] were not sent completely, b
 // must begin with the bytes that it was given.
 func (c *Conn) Write(b []byte) (written int, err error) {

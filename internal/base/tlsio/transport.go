@@ -37,8 +37,9 @@ type transport struct {
 	established bool
 
 	// Owned by the reading goroutine.
-	polled   bool   // the caller reads the socket
-	received []byte // what it has read
+	polled     bool         // the caller reads the socket
+	received   []byte       // what it has read
+	beforeRead func() error // see [Conn.ReadAfter]; may be nil
 
 	mu struct {
 		sync.Mutex
@@ -48,6 +49,11 @@ type transport struct {
 }
 
 func (t *transport) Read(b []byte) (int, error) {
+	if t.beforeRead != nil {
+		if err := t.beforeRead(); err != nil {
+			return 0, err
+		}
+	}
 	switch {
 	case !t.polled:
 		return t.Conn.Read(b)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"repld/internal/base/sockio"
+	"repld/internal/base/tlsio"
 	"repld/internal/redis/ending"
 	"repld/internal/redis/resp"
 )
@@ -166,7 +167,7 @@ func (p *Presence) moveAhead(in *resp.Reader) (n int) {
 func (p *Presence) Socket() syscall.RawConn { return p.socket }
 
 // AnnounceReads makes [Presence.Read] call f once input has arrived, and before it takes that from
-// the kernel. The connection must be a socket without TLS.
+// the kernel. The connection must have a socket. nil ends that.
 func (p *Presence) AnnounceReads(f func()) { p.beforeRead = f }
 
 // Read returns the input that was read ahead, and then reads from the connection. The caller must
@@ -180,15 +181,30 @@ func (p *Presence) Read(b []byte) (int, error) {
 	if p.err != nil {
 		return 0, p.err
 	}
-	if p.beforeRead != nil {
-		if err := p.socket.Read(func(fd uintptr) bool { return sockio.Readable(fd) }); err != nil {
-			return 0, err
-		}
-		p.beforeRead()
-	}
-	n, err := p.conn.Read(b)
+	n, err := p.readAnnounced(b)
 	if err != nil && !isTimeout(err) {
 		p.end.Record(ending.InputClosed) // TLS can return the last input together with the close
 	}
 	return n, err
+}
+
+func (p *Presence) readAnnounced(b []byte) (int, error) {
+	if p.beforeRead == nil {
+		return p.conn.Read(b)
+	}
+	if secure, ok := p.conn.(*tlsio.Conn); ok { // which may have input that the kernel no longer has
+		return secure.ReadAfter(p.announceInput, b)
+	}
+	if err := p.announceInput(); err != nil {
+		return 0, err
+	}
+	return p.conn.Read(b)
+}
+
+func (p *Presence) announceInput() error {
+	err := p.socket.Read(sockio.Readable)
+	if err == nil {
+		p.beforeRead()
+	}
+	return err
 }

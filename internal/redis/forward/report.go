@@ -25,6 +25,8 @@ type Report struct {
 	Modules      layout.ModuleSet  `json:"modules"`
 	// SubscribesFreely says that no subscription of the login would be refused.
 	SubscribesFreely bool `json:"subscribes_freely"`
+	// Tracks says that the node tracks keys for the caches of the agent's clients.
+	Tracks bool `json:"tracks"`
 	// Closed is why the group serves no clients any more, as after a reshard, or "".
 	Closed string `json:"closed"`
 }

@@ -19,6 +19,9 @@ const (
 	// replyMargin is how much longer than the standby's wait for an active a saved reply is kept.
 	// It covers the time until the standby notices that an answer is lost.
 	replyMargin = time.Minute
+	// BlockedReplyKeep is the least time for which the reply to a blocking command is kept, unless
+	// its link saves another. It may be the only copy of a job, and its worker waits without a limit.
+	BlockedReplyKeep = 5 * time.Minute
 	// ProgressInterval is how often a blocked request gets a new stamp. If it kept its first stamp,
 	// the expiry of other requests' replies would make its outcome unknown once it had blocked for
 	// replyMargin.
@@ -137,6 +140,10 @@ func (l *ServedLink) DivideBeforeWrite() bool {
 // Divided returns the last result of [ServedLink.DivideBeforeWrite] for the request in progress.
 func (l *ServedLink) Divided() bool { return l.request.divided }
 
+// KeepLonger makes the link keep the first reply of each request for [BlockedReplyKeep], from now
+// on. Going back for other commands would move the slot in the expiry index at each change.
+func (l *ServedLink) KeepLonger() { l.keepsLonger = true }
+
 // SaveReply saves the reply to a write that has changed the state or published a message, and those
 // that were noted before it. t is the transaction of that write, and the standby waits up to wait
 // for an active. reply is nil if it cannot be saved.
@@ -148,7 +155,11 @@ func (l *ServedLink) SaveReply(t *kv.Txn, index int, reply []byte, wait time.Dur
 	stamp := q.useStamp()
 	save := func(index int, reply []byte) error {
 		id := kv.ReplyID{Link: l.Identity.ID, Request: q.number, Index: index}
-		return t.SaveReply(id, reply, stamp, wait+replyMargin)
+		keep := wait + replyMargin
+		if l.keepsLonger && index == 0 {
+			keep = max(keep, BlockedReplyKeep)
+		}
+		return t.SaveReply(id, reply, stamp, keep)
 	}
 	for _, r := range q.unsaved {
 		if err := save(r.index, r.reply); err != nil {

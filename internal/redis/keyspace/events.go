@@ -6,19 +6,26 @@ import (
 
 	"repld/internal/kv"
 	"repld/internal/redis/commands"
-	"repld/wal"
 )
+
+// Event is one keyspace notification.
+type Event struct {
+	Class    Class
+	Name     string
+	Database int
+	Key      string
+}
 
 // Events generates the keyspace notifications of one server.
 type Events struct {
-	// Publish delivers events to the subscribers on all nodes.
-	Publish func([]Event)
+	// OnRecordEvents receives events of the record of t. They are to be published once that is
+	// visible.
+	OnRecordEvents func(t *kv.Txn, list []Event)
 	// OnReadEvents receives the events of a command that ran outside a record. They are to be
 	// published after its batch.
 	OnReadEvents func(c *commands.Call, list []Event)
 
-	classes  atomic.Uint32 // the enabled Class bits
-	queue    eventQueue
+	classes  atomic.Uint32                         // the enabled Class bits
 	handlers map[string]func(*commands.Call) error // the original, unwrapped handlers
 }
 
@@ -79,40 +86,33 @@ func (e *Events) emitKeyMisses(c *commands.Call) {
 		return true
 	})
 	if c.Txn != nil {
-		e.queueOnAppend(c.Txn, list)
+		e.emit(c.Txn, list)
 	} else if len(list) > 0 {
 		e.OnReadEvents(c, list)
 	}
 }
 
-// PublishUpTo publishes the events of the records up to lsn, which must now be visible.
-func (e *Events) PublishUpTo(lsn wal.LSN) { e.queue.publishUpTo(lsn, e.Publish) }
-
-// DropPending drops the events of unapplied records. It is called when their outcome becomes
-// unknown.
-func (e *Events) DropPending() { e.queue.dropPending() }
-
 // EmitExpired emits an expired event for the key of a meta row that t has removed.
 func (e *Events) EmitExpired(t *kv.Txn, row []byte) {
 	if database, key := t.KeyOf(row); e.enabled(Expired) && database != kv.NoDatabase {
-		e.queueOnAppend(t, []Event{{Expired, "expired", database, string(key)}})
+		e.emit(t, []Event{{Expired, "expired", database, string(key)}})
 	}
 }
 
 // EmitEvicted emits an evicted event for the key of a meta row that t has removed.
 func (e *Events) EmitEvicted(t *kv.Txn, row []byte) {
 	if database, key := t.KeyOf(row); e.enabled(Evicted) {
-		e.queueOnAppend(t, []Event{{Evicted, "evicted", database, string(key)}})
+		e.emit(t, []Event{{Evicted, "evicted", database, string(key)}})
 	}
 }
 
 // EmitRestored emits the events of a RESTORE for a key of the database that t has selected.
 func (e *Events) EmitRestored(t *kv.Txn, key []byte, created bool) {
 	if created && e.enabled(New) {
-		e.queueOnAppend(t, []Event{{New, "new", t.Database(), string(key)}})
+		e.emit(t, []Event{{New, "new", t.Database(), string(key)}})
 	}
 	if e.enabled(Generic) {
-		e.queueOnAppend(t, []Event{{Generic, "restore", t.Database(), string(key)}})
+		e.emit(t, []Event{{Generic, "restore", t.Database(), string(key)}})
 	}
 }
 
@@ -128,12 +128,11 @@ func (e *Events) EmitFieldsExpired(t *kv.Txn, hash kv.ExpiringHash) {
 	if there, err := t.Exists(hash.Key); !there && err == nil {
 		list = append(list, Event{Generic, "del", hash.Database, key})
 	}
-	e.queueOnAppend(t, slices.DeleteFunc(list, func(x Event) bool { return !e.enabled(x.Class) }))
+	e.emit(t, slices.DeleteFunc(list, func(x Event) bool { return !e.enabled(x.Class) }))
 }
 
-// queueOnAppend queues events when the record of t is appended to the log.
-func (e *Events) queueOnAppend(t *kv.Txn, list []Event) {
+func (e *Events) emit(t *kv.Txn, list []Event) {
 	if len(list) > 0 {
-		t.OnAppend(func(lsn wal.LSN) { e.queue.add(lsn, list, e.Publish) })
+		e.OnRecordEvents(t, list)
 	}
 }

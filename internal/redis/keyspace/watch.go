@@ -35,7 +35,7 @@ func (e *Events) runWithEvents(c *commands.Call, r *rule, do func(*commands.Call
 	if blocked := len(x.reply) == 0; len(x.keys) > 0 && (blocked && r.whenBlocked || !blocked && x.reply[0] != '-') {
 		r.emit(x)
 	}
-	e.queueOnAppend(c.Txn, x.list)
+	e.emit(c.Txn, x.list)
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"repld/internal/kv"
 	"repld/wal"
 )
 
@@ -14,6 +15,8 @@ import (
 type records struct {
 	applied atomic.Uint64 // a wal.LSN
 	waiting atomic.Bool   // queue is not empty
+
+	open *Record // of the record that is being evaluated; guarded by the sequencer lock
 
 	// Guarded by the Hub's lock.
 	queue       []*Record // in the order of the log
@@ -26,7 +29,26 @@ type Record struct {
 	hub      *Hub
 	messages []*Message
 	after    wal.LSN // is before the record
-	appended bool    // the record is the next one after that
+	lsn      wal.LSN // 0 for a record that has changed nothing
+	appended bool
+	noted    topicSet
+}
+
+// PublishWith publishes messages when the record of t is applied, and names their channels in it.
+// The caller holds the sequencer lock.
+func (h *Hub) PublishWith(t *kv.Txn, messages []*Message) {
+	q := &h.records
+	if q.open == nil {
+		r := h.BeginRecord(nil)
+		q.open = r
+		t.OnAppend(r.Appended)
+		t.OnEnd(func() {
+			q.open = nil
+			r.Abort()
+		})
+	}
+	q.open.messages = append(q.open.messages, messages...) // nobody reads them before the append
+	q.open.noteChannels(t, messages)
 }
 
 // BeginRecord queues messages for the record that the caller is about to append. One of
@@ -44,20 +66,26 @@ func (h *Hub) BeginRecord(messages []*Message) *Record {
 	return r
 }
 
-// Appended says that the record has been appended to the log at lsn.
+// Appended says that the record has been appended to the log at lsn. 0 means that it has changed
+// nothing, so that its messages only follow those of earlier records.
 func (r *Record) Appended(lsn wal.LSN) {
 	r.hub.mu.Lock()
 	defer r.hub.mu.Unlock()
-	r.after, r.appended = lsn-1, true
+	r.lsn, r.appended = lsn, true
+	r.after = max(lsn, 1) - 1
 	r.hub.publishAppliedLocked()
 }
 
-// Abort drops the messages of a record that was not appended.
+// Abort drops the messages of a record, unless it was appended.
 func (r *Record) Abort() {
+	if r.appended { // only the caller sets that
+		return
+	}
 	r.hub.mu.Lock()
 	defer r.hub.mu.Unlock()
 	q := &r.hub.records
 	q.queue = slices.DeleteFunc(q.queue, func(other *Record) bool { return other == r })
+	r.hub.publishAppliedLocked()
 }
 
 // Applied publishes the messages of the records up to lsn. It takes no lock if there are none.
@@ -74,7 +102,7 @@ func (h *Hub) publishAppliedLocked() {
 	q := &h.records
 	for len(q.queue) > 0 {
 		r := q.queue[0]
-		if !r.appended || r.after >= wal.LSN(q.applied.Load()) {
+		if !r.appended || r.lsn > wal.LSN(q.applied.Load()) {
 			return
 		}
 		for _, m := range r.messages {

@@ -121,7 +121,7 @@ func TestOnlyAffectedSubscribersAreDropped(t *testing.T) {
 	if n := h.DropSubscribersOf([]Topic{{Channel, "result:1"}, {Shard, "jobs:1"}}); n != 2 {
 		t.Errorf("%d subscribers were dropped", n)
 	}
-	h.Deliver(on("control", "x"))
+	h.Deliver(on("control", "x"), Cursor{})
 	exact.expect(t, "lost")
 	pattern.expect(t, "lost")
 	shard.expect(t)

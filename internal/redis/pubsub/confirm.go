@@ -1,11 +1,15 @@
 package pubsub
 
-import "repld/internal/base/connlimit"
+import (
+	"slices"
+
+	"repld/internal/base/connlimit"
+)
 
 // This file orders the messages of a standby's subscriber with the confirmations of its changes.
-// A change has its effect at once, but is confirmed only when the active counts it. Until then, the
-// client must get messages as if it had not been made: one that follows the last UNSUBSCRIBE, for
-// example, would be taken for a reply.
+// A change is confirmed only when the active counts it. Until then, the client must get messages as
+// if it had not been made: one that follows the last UNSUBSCRIBE, for example, would be taken for a
+// reply. A new subscription begins where the active has heard of it.
 
 // maxHeldBytes limits the messages that wait for the confirmations of one subscriber.
 const maxHeldBytes = 32 << 20
@@ -32,11 +36,13 @@ type step struct {
 	topic     *topicView // nil if the step only waits for its turn
 	subscribe bool
 	confirm   func()
+	reported  Cursor // where the active has first counted it; zero until then
 }
 
 type heldMessage struct {
 	*Message
-	topic *topicView // of the subscription that has matched
+	topic  *topicView // of the subscription that has matched
+	before Cursor     // follows the message
 }
 
 // topicView is a topic as the client knows it from its confirmations.
@@ -79,7 +85,7 @@ func (h *Hub) QueueChange(l Subscriber, c Change, confirm func()) {
 	if c.Subscribe {
 		view.subscribes++
 	}
-	u.steps = append(u.steps, step{h.mu.lastChange, view, c.Subscribe, confirm})
+	u.steps = append(u.steps, step{number: h.mu.lastChange, topic: view, subscribe: c.Subscribe, confirm: confirm})
 }
 
 // AfterChanges calls do once the queued changes of l are confirmed, which may be now. do must not
@@ -99,6 +105,20 @@ func (h *Hub) LastChange() (last ChangeNumber, waiting bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.mu.lastChange, len(h.mu.unconfirmed) > 0
+}
+
+// Reported says that the active has counted the changes up to last, from a cursor on.
+func (h *Hub) Reported(last ChangeNumber, at Cursor) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, u := range h.mu.unconfirmed {
+		for i := range u.steps {
+			// A later report would skip messages for which PUBLISH has counted the subscriber.
+			if s := &u.steps[i]; s.number <= last && s.reported.Name == "" {
+				s.reported = at
+			}
+		}
+	}
 }
 
 // Confirm confirms the changes of all subscribers up to last.
@@ -140,6 +160,7 @@ func (h *Hub) confirmChangeLocked(l Subscriber, u *unconfirmed, change step) {
 	view := change.topic
 	if change.subscribe {
 		view.subscribes--
+		u.dropEarlier(view, change.reported)
 	} else {
 		u.sendLast(l, view)
 	}
@@ -155,7 +176,7 @@ func (h *Hub) confirmChangeLocked(l Subscriber, u *unconfirmed, change step) {
 }
 
 // sendLocked passes m to l, which receives the topic t, or holds it for a confirmation.
-func (h *Hub) sendLocked(l Subscriber, t Topic, m *Message) {
+func (h *Hub) sendLocked(l Subscriber, t Topic, m *Message, before Cursor) {
 	u := h.mu.unconfirmed[l]
 	switch {
 	case u == nil:
@@ -164,7 +185,7 @@ func (h *Hub) sendLocked(l Subscriber, t Topic, m *Message) {
 	default:
 		view := u.view(t, true)
 		view.held++
-		u.held = append(u.held, heldMessage{m, view})
+		u.held = append(u.held, heldMessage{m, view, before})
 		u.heldBytes += m.backlogSize()
 		u.sendHeld(l)
 		if u.heldBytes > maxHeldBytes {
@@ -172,6 +193,22 @@ func (h *Hub) sendLocked(l Subscriber, t Topic, m *Message) {
 			l.MessagesLost()
 		}
 	}
+}
+
+// dropEarlier drops the held messages that precede a new subscription. Without a report it drops
+// none, because no active has said which those are.
+func (u *unconfirmed) dropEarlier(view *topicView, reported Cursor) {
+	if view.subscribed || view.held == 0 || reported.Name == "" {
+		return
+	}
+	u.held = slices.DeleteFunc(u.held, func(m heldMessage) bool {
+		earlier := m.topic == view && reported.Reached(m.before)
+		if earlier {
+			u.heldBytes -= m.backlogSize()
+			view.held--
+		}
+		return earlier
+	})
 }
 
 // sendHeld sends the held messages up to the first that must wait. Later ones wait behind it even

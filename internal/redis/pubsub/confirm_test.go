@@ -36,19 +36,40 @@ func TestMessagesFollowConfirmations(t *testing.T) {
 	first, _ := h.LastChange()
 	r.queue(&h, "+", "new")
 	h.AfterChanges(&r, func() { r.heard = append(r.heard, "pong") })
-	if counts := h.WatchChanges().Take(); len(counts) != 2 || h.CountSubscribers(ThisNode, Channel, "new") != 1 {
+	if counts, _ := h.WatchChanges().Take(); len(counts) != 2 || h.CountSubscribers(ThisNode, Channel, "new") != 1 {
 		t.Errorf("counts before any confirmation: %v", counts)
 	}
-	h.Deliver(on("old", "1"))
-	h.Deliver(on("new", "2"))
-	h.Deliver(on("kept", "3"))
-	h.Deliver(on("old", "4"))
+	h.Deliver(on("old", "1"), Cursor{})
+	h.Deliver(on("new", "2"), Cursor{})
+	h.Deliver(on("kept", "3"), Cursor{})
+	h.Deliver(on("old", "4"), Cursor{})
 	r.expect(t, "1")
 	h.Confirm(first)
-	h.Deliver(on("old", "5"))
+	h.Deliver(on("old", "5"), Cursor{})
 	r.expect(t, "4", "-old")
 	h.ConfirmNow(&r)
 	r.expect(t, "+new", "2", "3", "pong")
+}
+
+// A subscription begins at the first report that has it, and an existing one loses nothing.
+func TestNewSubscriptionGetsNothingEarlier(t *testing.T) {
+	var h Hub
+	var r recorder
+	h.Subscribe(&r, Channel, "old")
+	r.queue(&h, "+", "new")
+	r.queue(&h, "+", "old")
+	last, _ := h.LastChange()
+	h.Deliver(slices.Concat(on("new", "0"), on("old", "1"), on("new", "2")), Cursor{Name: "a", Next: 3})
+	h.Reported(last, Cursor{Name: "a", Next: 2})
+	h.Reported(last, Cursor{Name: "a", Next: 9})
+	h.Deliver(on("new", "of the next active"), Cursor{Name: "b", Next: 1})
+	h.Confirm(last)
+	r.expect(t, "+new", "1", "2", "of the next active", "+old")
+
+	r.queue(&h, "+", "unreported")
+	h.Deliver(on("unreported", "3"), Cursor{Name: "a", Next: 1})
+	h.ConfirmNow(&r)
+	r.expect(t, "+unreported", "3")
 }
 
 // R12: the messages that wait for a confirmation are limited.
@@ -58,7 +79,7 @@ func TestHeldMessagesAreLimited(t *testing.T) {
 	r.queue(&h, "+", "c")
 	large := &Message{Channel: []byte("c"), Payload: make([]byte, 1<<20)}
 	for range 2 * maxHeldBytes >> 20 {
-		h.Deliver([]*Message{large})
+		h.Deliver([]*Message{large}, Cursor{})
 	}
 	r.expect(t, "lost")
 	if held := h.mu.unconfirmed[&r].heldBytes; held > maxHeldBytes+large.backlogSize() {
@@ -96,7 +117,7 @@ func TestConfirmationModel(t *testing.T) {
 				if subscribed[name] {
 					due = append(due, len(channelOf))
 				}
-				h.Deliver(on(name, strconv.Itoa(len(channelOf))))
+				h.Deliver(on(name, strconv.Itoa(len(channelOf))), Cursor{})
 				channelOf = append(channelOf, name)
 			}
 		}

@@ -1,6 +1,7 @@
 package pubsub
 
 import (
+	"maps"
 	"slices"
 	"sync"
 
@@ -15,8 +16,15 @@ const (
 	Channel Kind = iota
 	Pattern      // glob pattern over channel names
 	Shard        // separate channel namespace, for clients that expect Redis Cluster
+	// TrackedReads, which has no name, and TrackedPrefix are the modes of an agent's caching
+	// clients. They have no messages.
+	TrackedReads
+	TrackedPrefix
 	numKinds
 )
+
+// Tracks reports whether k is a mode of client-side caching.
+func (k Kind) Tracks() bool { return k == TrackedReads || k == TrackedPrefix }
 
 // Valid reports whether k is one of the kinds above.
 func (k Kind) Valid() bool { return k < numKinds }
@@ -120,25 +128,24 @@ func (h *Hub) unsubscribeLocked(l Subscriber, t Topic) {
 }
 
 // DropSubscribers ends all subscriptions on this node because messages were lost, and returns the
-// number of subscribers.
-func (h *Hub) DropSubscribers() int {
+// number of subscribers. Caching clients stay.
+func (h *Hub) DropSubscribers() int { return h.Drop(func(t Topic) bool { return !t.Kind.Tracks() }) }
+
+// Drop is like [Hub.DropSubscribers] for the subscribers of some topics.
+func (h *Hub) Drop(lost func(Topic) bool) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.dropLocked(func(Subscriber) bool { return true })
-}
-
-func (h *Hub) dropLocked(affected func(Subscriber) bool) int {
-	dropped := map[Subscriber]bool{}
-	for _, c := range h.localCountsLocked() {
-		var leave []Subscriber
-		for l := range h.mu.topics[c.Kind].Get(c.Name).here() {
-			if affected(l) {
-				leave = append(leave, l)
-			}
+	dropped, all := map[Subscriber]bool{}, h.localCountsLocked()
+	for _, c := range all {
+		if lost(c.Topic) {
+			maps.Copy(dropped, h.mu.topics[c.Kind].Get(c.Name).here())
 		}
-		for _, l := range leave {
-			dropped[l] = true
-			h.unsubscribeLocked(l, c.Topic)
+	}
+	for _, c := range all {
+		for _, l := range slices.Collect(maps.Keys(h.mu.topics[c.Kind].Get(c.Name).here())) {
+			if dropped[l] {
+				h.unsubscribeLocked(l, c.Topic)
+			}
 		}
 	}
 	for l := range dropped {
@@ -157,7 +164,7 @@ func (h *Hub) Publish(m *Message) {
 
 func (h *Hub) publishLocked(m *Message) {
 	h.mu.recent.add(m, h.records.sentUpTo())
-	h.deliver(m)
+	h.deliver(m, Cursor{})
 	h.selectLocked()
 	if m.AllGroups {
 		h.Broadcast(m.Channel, m.Payload)
@@ -186,22 +193,24 @@ func (h *Hub) patternsForLocked(m *Message) map[string]*subscribers {
 	return h.mu.topics[Pattern].Entries()
 }
 
-// Deliver passes messages from another node to this node's subscribers.
-func (h *Hub) Deliver(list []*Message) {
+// Deliver passes the result of a poll to this node's subscribers. next is the cursor after it.
+func (h *Hub) Deliver(list []*Message, next Cursor) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, m := range list {
-		h.deliver(m)
+	for i, m := range list {
+		// An agent does not get every message, so this one may be earlier still.
+		h.deliver(m, Cursor{Name: next.Name, Next: next.Next - uint64(len(list)-1-i)})
 	}
 }
 
-func (h *Hub) deliver(m *Message) {
+// deliver passes on m, which precedes the cursor before. That is zero on the active.
+func (h *Hub) deliver(m *Message, before Cursor) {
 	if s := h.mu.topics[m.Kind].Entries()[string(m.Channel)]; s.receivesHere() {
-		h.deliverTo(s, Topic{m.Kind, string(m.Channel)}, m)
+		h.deliverTo(s, Topic{m.Kind, string(m.Channel)}, m, before)
 	}
 	for pattern, s := range h.patternsForLocked(m) {
 		if s.receivesHere() && matchesPattern(pattern, m.Channel) {
-			h.deliverTo(s, Topic{Pattern, pattern}, m)
+			h.deliverTo(s, Topic{Pattern, pattern}, m, before)
 		}
 	}
 }
@@ -209,20 +218,21 @@ func (h *Hub) deliver(m *Message) {
 // receivesHere reports whether a subscriber on this node gets the messages. s may be nil.
 func (s *subscribers) receivesHere() bool { return s != nil && s.local.Len()+s.leaving.Len() > 0 }
 
-func (h *Hub) deliverTo(s *subscribers, t Topic, m *Message) {
+func (h *Hub) deliverTo(s *subscribers, t Topic, m *Message, before Cursor) {
 	for l := range s.local.Entries() {
-		h.sendLocked(l, t, m)
+		h.sendLocked(l, t, m, before)
 	}
 	for l := range s.leaving.Entries() {
-		h.sendLocked(l, t, m)
+		h.sendLocked(l, t, m, before)
 	}
 }
 
-// HasSubscribers reports whether this node has a subscriber.
+// HasSubscribers reports whether this node has a subscriber of messages.
 func (h *Hub) HasSubscribers() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.mu.localTopics != [numKinds]int{}
+	n := &h.mu.localTopics
+	return n[Channel]+n[Pattern]+n[Shard] > 0
 }
 
 // Scope selects the nodes whose subscribers are reported.

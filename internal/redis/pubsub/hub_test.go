@@ -123,7 +123,7 @@ func TestChanges(t *testing.T) {
 	defer changes.Close()
 	report := func(wantChanged, wantReceivers int) {
 		t.Helper()
-		changed := changes.Take()
+		changed, _ := changes.Take()
 		active.UpdateRemoteCounts(1, changed)
 		if n := active.CountReceivers(text("")); len(changed) != wantChanged || n != wantReceivers {
 			t.Errorf("reported %v for %d receivers, want %d changes for %d", changed, n, wantChanged, wantReceivers)
@@ -141,7 +141,7 @@ func TestChanges(t *testing.T) {
 		t.Errorf("dropped %d subscribers, and counted %d", n, connlimit.Rejections()[behind]-before)
 	}
 	report(2, 0)
-	if standby.Deliver([]*Message{text("late")}); fmt.Sprint(ann.heard, bob.heard) != "[lost] [lost]" {
+	if standby.Deliver([]*Message{text("late")}, Cursor{}); fmt.Sprint(ann.heard, bob.heard) != "[lost] [lost]" {
 		t.Errorf("dropped subscribers heard %q and %q", ann.heard, bob.heard)
 	}
 	if names := active.SubscribedNames(AllNodes, Channel); len(names) > 0 {

@@ -14,8 +14,6 @@ type Message struct {
 	Payload []byte
 	// AllGroups is set if the other groups of a cluster get the message too.
 	AllGroups bool
-	// Notification is set for a keyspace notification.
-	Notification bool
 
 	once    [2]sync.Once // per RESP version; most subscribers get the same bytes
 	encoded [2][]byte

@@ -3,20 +3,18 @@ package pubsub
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"repld/internal/base/membudget"
+	"repld/wal"
 )
 
-const (
-	// maxSelectedBytes limits the queue of a [Selection]. It is what a client's connection holds.
-	maxSelectedBytes = 32 << 20
-	// maxReplayAge is the age up to which an agent gets messages from the backlog. It covers a
-	// failover. An ordinary client could not read older ones either.
-	maxReplayAge = 30 * time.Second
-)
+// maxReplayAge is the age up to which an agent gets messages from the backlog. It covers a
+// failover. An ordinary client could not read older ones either.
+const maxReplayAge = 30 * time.Second
 
 // ErrSelectionEnded means that a [Selection] has nothing more to return.
 var ErrSelectionEnded = errors.New("the link or the tenure of the subscriptions has ended")
@@ -35,23 +33,31 @@ type Selection struct {
 	queue   []selected // oldest first; those that no cursor has confirmed
 	bytes   int
 	memory  membudget.Charge
-	end     uint64 // the number after the last message that was queued
-	gap     bool   // the next poll reports that messages are missing
+	end     uint64 // the cursor that polls must reach to have all that was queued
 	ended   bool
 	changed chan struct{} // closed when a poll should look again
-}
 
-type selected struct {
-	entry
-	number uint64
+	// What the next poll reports, once. If its answer is lost, the agent makes another selection.
+	gap        bool
+	lost       map[Topic]bool
+	stale      Stale
+	staleBytes int
+	prompted   bool
 }
 
 // Poll is a result of [Selection.Poll].
 type Poll struct {
 	Messages []*Message
 	Next     Cursor
-	Gap      bool // matching messages may be missing before these
+	Gap      bool    // any subscription may lack messages before these
+	Lost     []Topic // these do
+	Stale    Stale
+	// Applied is 0, or a record up to which this and the earlier polls have all invalidations.
+	Applied wal.LSN
 }
+
+// Empty reports whether p has nothing but a cursor.
+func (p *Poll) Empty() bool { return len(p.Messages)+len(p.Lost) == 0 && !p.Gap && p.Applied == 0 }
 
 // Select returns the Selection for a link that has reported no counts yet. It charges its queue to
 // memory, and ends with [Hub.RemoveLink] or this tenure.
@@ -77,55 +83,10 @@ func (s *Selection) UpdateCounts(list []Count) Cursor {
 	if s.started {
 		end.Next = s.end
 	}
+	if n := len(s.queue); n > 0 {
+		s.queue[n-1].endsPoll = true
+	}
 	return end
-}
-
-// selectLocked queues the newest message of the backlog for the agents that subscribe to it.
-func (h *Hub) selectLocked() {
-	if len(h.mu.selections) == 0 {
-		return
-	}
-	r := &h.mu.recent
-	m := selected{r.list[len(r.list)-1], r.end().Next - 1}
-	if s := h.mu.topics[m.Kind].Entries()[string(m.Channel)]; s != nil {
-		for selection := range s.agents.Entries() {
-			selection.addLocked(m)
-		}
-	}
-	for pattern, s := range h.patternsForLocked(m.Message) {
-		if s.agents.Len() > 0 && matchesPattern(pattern, m.Channel) {
-			for selection := range s.agents.Entries() {
-				selection.addLocked(m)
-			}
-		}
-	}
-}
-
-func (s *Selection) addLocked(m selected) {
-	if !s.started || s.ended || s.end > m.number {
-		return
-	}
-	s.end = m.number + 1
-	if s.bytes > maxSelectedBytes {
-		s.dropLocked(len(s.queue))
-		s.gap = true
-	}
-	s.queue = append(s.queue, m)
-	s.bytes += m.backlogSize()
-	s.memory.Set(s.bytes)
-	s.wakeLocked()
-}
-
-// dropLocked removes the first n messages.
-func (s *Selection) dropLocked(n int) {
-	for _, m := range s.queue[:n] {
-		s.bytes -= m.backlogSize()
-	}
-	clear(s.queue[:n])
-	if s.queue = s.queue[n:]; len(s.queue) == 0 {
-		s.queue = nil
-	}
-	s.memory.Set(s.bytes)
 }
 
 func (s *Selection) wakeLocked() {
@@ -137,6 +98,7 @@ func (s *Selection) wakeLocked() {
 
 func (s *Selection) endLocked() {
 	s.ended = true
+	s.stale, s.staleBytes = Stale{}, 0
 	s.dropLocked(len(s.queue))
 	s.wakeLocked()
 }
@@ -151,7 +113,7 @@ func (s *Selection) CursorAt(since time.Time) Cursor {
 
 // Poll returns the matching messages from a cursor on. If there are none, it waits until ctx is
 // done, except in its first call. After this node has stepped down, it returns the rest of the
-// queue, and then [ErrSelectionEnded]. A message of more than maxMessage bytes becomes a gap.
+// queue, and then [ErrSelectionEnded]. A message of more than maxMessage bytes is lost.
 func (s *Selection) Poll(ctx context.Context, at Cursor, maxMessage int64) (Poll, error) {
 	s.polling.Lock()
 	defer s.polling.Unlock()
@@ -167,31 +129,56 @@ func (s *Selection) Poll(ctx context.Context, at Cursor, maxMessage int64) (Poll
 		}
 		s.dropLocked(later)
 	}
-	for !first && len(s.queue) == 0 && !s.gap && !s.ended && !h.records.steppedDown && ctx.Err() == nil {
+	for !first && s.isIdleLocked(at) && ctx.Err() == nil {
 		h.waitLocked(ctx, &s.changed)
 	}
 	if s.ended {
 		return Poll{}, ErrSelectionEnded
 	}
-	p := Poll{Next: h.cursorLocked(h.mu.recent.end().Next), Gap: s.gap}
-	s.gap = false
-	size := 0
-	for _, m := range s.queue {
-		if size > maxPollBytes {
-			p.Next.Next, p.Next.LSN = m.number, m.sentUpTo
-			return p, nil
-		}
-		if int64(len(m.Channel)+len(m.Payload)) > maxMessage {
-			p.Gap = true
-			continue
-		}
-		size += m.backlogSize()
-		p.Messages = append(p.Messages, m.Message)
-	}
-	if h.records.steppedDown {
+	p, complete := s.takeLocked(maxMessage)
+	s.end = max(s.end, p.Next.Next) // so that a later report does not precede these messages
+	if complete && h.records.steppedDown {
 		s.endLocked()
 	}
 	return p, nil
+}
+
+func (s *Selection) isIdleLocked(at Cursor) bool {
+	return len(s.queue)+len(s.lost) == 0 && at.Next >= s.end && !s.gap && !s.prompted &&
+		!s.ended && !s.hub.records.steppedDown
+}
+
+// takeLocked returns the result of a poll, and whether that has the whole queue.
+func (s *Selection) takeLocked(maxMessage int64) (p Poll, complete bool) {
+	h := s.hub
+	p = Poll{Next: h.cursorLocked(h.mu.recent.end().Next), Gap: s.gap, Stale: s.stale}
+	if s.prompted {
+		p.Applied = max(wal.LSN(h.records.applied.Load()), 1)
+	}
+	size, complete := 0, true
+	for i, m := range s.queue {
+		if int64(len(m.Channel)+len(m.Payload)) > maxMessage {
+			for _, t := range m.topics {
+				s.loseLocked(t)
+			}
+		} else {
+			size += m.backlogSize()
+			p.Messages = append(p.Messages, m.Message)
+		}
+		if size <= maxPollBytes && !m.endsPoll {
+			continue
+		}
+		p.Next.Next = m.number + 1
+		if complete = i == len(s.queue)-1; !complete {
+			p.Next.LSN = s.queue[i+1].sentUpTo
+		}
+		break
+	}
+	p.Lost = slices.Collect(maps.Keys(s.lost))
+	s.gap, s.lost, s.prompted = false, nil, false
+	s.stale, s.staleBytes = Stale{}, 0
+	s.chargeLocked()
+	return p, complete
 }
 
 // start fills the queue from the backlog, unless it has done so before. It matches the messages
@@ -217,8 +204,11 @@ func (s *Selection) start(ctx context.Context, at Cursor) (first bool) {
 	var matched []selected
 	size := 0
 	for i, e := range recent {
-		if ctx.Err() == nil && topics.match(Topic{e.Kind, string(e.Channel)}) {
-			matched = append(matched, selected{e, from + uint64(i)})
+		if ctx.Err() != nil {
+			break
+		}
+		if by := topics.matching(Topic{e.Kind, string(e.Channel)}); by != nil {
+			matched = append(matched, selected{entry: e, number: from + uint64(i), topics: by})
 			size += e.backlogSize()
 		}
 	}
@@ -229,7 +219,7 @@ func (s *Selection) start(ctx context.Context, at Cursor) (first bool) {
 	if !s.ended && !s.gap {
 		s.queue = append(matched, s.queue...)
 		s.bytes += size
-		s.memory.Set(s.bytes)
+		s.chargeLocked()
 	}
 	return true
 }
@@ -247,7 +237,7 @@ func (s *Selection) Filter(channels []Topic) []Topic {
 	s.hub.mu.Lock()
 	topics := s.topicsLocked()
 	s.hub.mu.Unlock()
-	return slices.DeleteFunc(channels, func(c Topic) bool { return !topics.match(c) })
+	return slices.DeleteFunc(channels, func(c Topic) bool { return topics.matching(c) == nil })
 }
 
 // subscribed is a copy of the topics of a [Selection].
@@ -270,7 +260,15 @@ func (s *Selection) topicsLocked() subscribed {
 	return all
 }
 
-func (s subscribed) match(channel Topic) bool {
-	matches := func(pattern string) bool { return matchesPattern(pattern, []byte(channel.Name)) }
-	return s.channels[channel] || (channel.Kind == Channel && slices.ContainsFunc(s.patterns, matches))
+// matching returns the subscriptions that receive a channel.
+func (s subscribed) matching(channel Topic) (list []Topic) {
+	if s.channels[channel] {
+		list = append(list, channel)
+	}
+	for _, pattern := range s.patterns {
+		if channel.Kind == Channel && matchesPattern(pattern, []byte(channel.Name)) {
+			list = append(list, Topic{Pattern, pattern})
+		}
+	}
+	return list
 }

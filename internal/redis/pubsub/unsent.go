@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -36,17 +35,18 @@ var (
 	errTooOld  = errors.New("the messages are older than this user may read")
 )
 
-// NoteChannels names the channels of the published messages in the record of t.
-func NoteChannels(t *kv.Txn, messages []*Message) {
-	var topics topicSet
+// noteChannels names the channels of messages in the record of t, unless r has done so.
+func (r *Record) noteChannels(t *kv.Txn, messages []*Message) {
 	for _, m := range messages {
-		if !m.Notification && !topics.add(Topic{m.Kind, string(m.Channel)}, maxNotedBytes) {
-			t.MarkPublishedAnywhere()
+		known := len(r.noted.list)
+		switch {
+		case r.noted.bytes > maxNotedBytes:
 			return
+		case !r.noted.add(Topic{m.Kind, string(m.Channel)}, maxNotedBytes):
+			t.MarkPublishedAnywhere()
+		case len(r.noted.list) > known:
+			t.MarkPublished(layout.Channel{Name: string(m.Channel), Shard: m.Kind == Shard})
 		}
-	}
-	for _, topic := range topics.list {
-		t.MarkPublished(layout.Channel{Name: topic.Name, Shard: topic.Kind == Shard})
 	}
 }
 
@@ -222,20 +222,12 @@ func (s *topicSet) add(t Topic, limit int) bool {
 // DropSubscribersOf is like [Hub.DropSubscribers] for those who receive one of the channels, also
 // through a pattern.
 func (h *Hub) DropSubscribersOf(channels []Topic) int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	affected := map[Subscriber]bool{}
+	named := map[Topic]bool{}
 	for _, c := range channels {
-		maps.Copy(affected, h.mu.topics[c.Kind].Get(c.Name).here())
+		named[c] = true
 	}
-	for pattern, s := range h.mu.topics[Pattern].Entries() {
-		matches := func(c Topic) bool { return c.Kind == Channel && matchesPattern(pattern, []byte(c.Name)) }
-		if s.local.Len() > 0 && slices.ContainsFunc(channels, matches) {
-			maps.Copy(affected, s.here())
-		}
-	}
-	if len(affected) == 0 {
-		return 0
-	}
-	return h.dropLocked(func(l Subscriber) bool { return affected[l] })
+	return h.Drop(func(t Topic) bool {
+		matches := func(c Topic) bool { return c.Kind == Channel && matchesPattern(t.Name, []byte(c.Name)) }
+		return named[t] || (t.Kind == Pattern && slices.ContainsFunc(channels, matches))
+	})
 }

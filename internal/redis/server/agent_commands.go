@@ -31,8 +31,6 @@ func agentRouteOf(cmd *commands.Command) agentRoute {
 	case "exec", "info", "role", "time", "lastsave", "script|kill", "function|kill", "config|get", "module|list",
 		"memory|stats", "memory|purge", "acl|whoami", "acl|cat", "acl|genpass", "repld.history":
 		return routeActive
-	case "client|tracking":
-		return routeNowhere
 	}
 	group, _, _ := strings.Cut(cmd.Full, "|")
 	switch {
@@ -54,12 +52,8 @@ func (s *Session) refusalOnAgent(e *batchEntry) string {
 	case subscribes(cmd) && s.tx.open && !s.srv.agent.remote.Report().SubscribesFreely:
 		// The active could refuse it only after the transaction's writes.
 		return "ERR an agent cannot check the rights for this subscription inside a transaction: send it alone"
-	case cmd.Full == "client|tracking" && commands.EqualFold(e.args[2], "off"):
-		return ""
 	case agentRouteOf(cmd) != routeNowhere:
 		return ""
-	case cmd.Full == "client|tracking":
-		return "ERR an agent does not support client-side caching: turn that off in the client, or connect to a node"
 	case cmd.Full == "repld.receipts":
 		return "ERR an agent does not support REPLD.RECEIPTS: put REPLD.RECEIPT before each command"
 	}

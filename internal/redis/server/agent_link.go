@@ -24,6 +24,9 @@ type agentLink struct {
 	// relay is set once the link has made or named a selection. It then runs only the commands of
 	// the relay, but in any role.
 	relay atomic.Pointer[pubsub.Selection]
+	// tracker belongs to the selection that this link has made, and tracked to the request in
+	// progress. Both may be nil.
+	tracker, tracked *agentTracker
 }
 
 var (

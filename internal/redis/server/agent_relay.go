@@ -36,7 +36,9 @@ func (c *call) reportAgentSubscribers(list []pubsub.Count) error {
 	if !ok {
 		return c.Fail("ERR this link polls the subscriptions of another")
 	}
-	c.writeCursor(own.(*pubsub.Selection).UpdateCounts(list))
+	selection := own.(*pubsub.Selection)
+	link.updateTracking(s.srv, selection, list)
+	c.writeCursor(selection.UpdateCounts(list))
 	return nil
 }
 
@@ -47,6 +49,12 @@ func (s *Session) refusesSubscription(c pubsub.Count) string {
 	}
 	if g := s.srv.gate(); g != nil {
 		return gateError(g).text
+	}
+	switch {
+	case c.Kind.Tracks() && s.agent.stream.mayTrack():
+		return ""
+	case c.Kind.Tracks():
+		return errAgentCannotTrack
 	}
 	name := subscribeCommands[c.Kind]
 	return s.identity.refuses(s.srv.shared.Table.ByName[name], [][]byte{[]byte(name), []byte(c.Name)})
@@ -81,11 +89,17 @@ func (s *Session) pollSelection(from *pubsub.Selection, at pubsub.Cursor, maxMes
 		p, err = from.Poll(ctx, at, maxMessage)
 		idle := errors.Is(ctx.Err(), context.DeadlineExceeded) && at.Reached(p.Next)
 		cancel()
-		if err != nil || !idle || p.Gap || p.Next.LSN != sent {
+		if err != nil || !idle || !p.Empty() || p.Next.LSN != sent {
 			break
 		}
 	}
+	if s.agent.stream.version == 1 {
+		p.Gap, p.Lost = p.Gap || p.Lost != nil, nil
+	}
 	size := 0
+	for _, key := range p.Stale.Keys {
+		size += len(key)
+	}
 	for _, m := range p.Messages {
 		size += len(m.Channel) + len(m.Payload)
 	}
@@ -93,6 +107,23 @@ func (s *Session) pollSelection(from *pubsub.Selection, at pubsub.Cursor, maxMes
 		err = s.reserveForAgent(size)
 	}
 	return p, err
+}
+
+// noticesOf returns the fields of the entries of a poll that are no messages.
+func noticesOf(p pubsub.Poll) (fields []string) {
+	for _, t := range p.Lost {
+		fields = append(fields, forward.LostMark, t.Name, strconv.Itoa(int(t.Kind)))
+	}
+	for _, key := range p.Stale.Keys {
+		fields = append(fields, forward.ChangedMark, string(key), "")
+	}
+	if p.Stale.All {
+		fields = append(fields, forward.FlushMark, "", "")
+	}
+	if p.Applied != 0 {
+		fields = append(fields, forward.AppliedMark, strconv.FormatUint(uint64(p.Applied), 10), "")
+	}
+	return fields
 }
 
 // findUnsentFor is [Server.findUnsent], limited to the subscriptions of an agent if there is one.

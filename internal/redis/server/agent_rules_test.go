@@ -2,6 +2,7 @@ package server
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -90,7 +91,7 @@ func TestEachCommandHasARouteOnAgents(t *testing.T) {
 		}
 	})
 	slices.Sort(nowhere)
-	if got, want := strings.Join(nowhere, " "), "client|tracking repld.links repld.receipts"; got != want {
+	if got, want := strings.Join(nowhere, " "), "repld.links repld.receipts"; got != want {
 		t.Errorf("an agent refuses %s, want %s", got, want)
 	}
 }
@@ -180,11 +181,32 @@ func TestAgentLinksCountAsClients(t *testing.T) {
 		one, other := n.stream("app"), n.stream("app")
 		first := one.link()
 		expectStarts(t, append(first.do("PING"), other.link().do("PING")...), "+PONG", "+PONG")
-		expectStarts(t, one.link().do("PING"), "refused: TRYAGAIN the active has reached client.max_clients")
+		if _, err := forward.Open(t.Context(), one); !errors.Is(err, forward.LinkRefusal(errTooManyLinks)) {
+			t.Errorf("a further link: %v", err)
+		}
 		expectStarts(t, []string{peerOf(t, n.dial()).reply()}, "-ERR max number of clients")
 		first.Abort()
 		passTime(10 * time.Millisecond)
 		expectStarts(t, other.link().do("PING"), "+PONG")
+	})
+}
+
+// Rule 7: workers beyond the limit are refused, and leave a link to the producers.
+func TestBlockedWorkersLeaveLinkForProducers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const links = 4
+		_, connect := newTestAgent(t, newAgentNode(t, Options{MaxClients: 1 + links}).stream("app"))
+		producer, replies := connect(), make(chan string)
+		for range 2 * links {
+			worker := connect()
+			go func() { replies <- worker.do("BLPOP jobs 0") }()
+		}
+		for range links + 1 {
+			expectStarts(t, []string{<-replies}, "-"+errTooManyLinks)
+		}
+		for range links - 1 {
+			expectStarts(t, []string{producer.do("RPUSH jobs j"), <-replies}, ":1", `["jobs" "j"]`)
+		}
 	})
 }
 
@@ -197,7 +219,7 @@ func TestAgentClosesUnusedLinks(t *testing.T) {
 			connect().send("BLPOP jobs 1\r\n")
 		}
 		passTime(2 * time.Second)
-		for _, want := range []int{21, 2} { // with the stream
+		for _, want := range []int{22, 2} { // with the stream, and the link for producers
 			agent.CloseUnusedLinks()
 			passTime(10 * time.Millisecond)
 			if got := len(n.sessions()); got != want {
@@ -359,7 +381,13 @@ func (r *testRelay) poll() string {
 	r.cursor = string(reply[0]) + " " + string(reply[1])
 	text := "gap " + string(reply[3])
 	for rest := reply[4:]; len(rest) > 0; rest = rest[3:] {
-		text += fmt.Sprintf(", %s %.10s", rest[1], rest[2])
+		switch mark := string(rest[0]); mark {
+		case forward.AppliedMark:
+		case forward.LostMark, forward.ChangedMark, forward.FlushMark:
+			text += fmt.Sprintf(", %s:%s", mark, rest[1])
+		default:
+			text += fmt.Sprintf(", %s %.10s", rest[1], rest[2])
+		}
 	}
 	return text
 }
@@ -409,7 +437,9 @@ func TestAgentGetsOnlyItsOwnMessages(t *testing.T) {
 func TestSlowAgentDelaysNobody(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newAgentNode(t, Options{})
-		publisher, slow := n.client("app"), n.stream("app").relay("0 news 1")
+		publisher, slow := n.client("app"), n.stream("app").relay("0 news 1 0 quiet 1")
+		former := streamOfVersion(t, n.client("app"), 1).relay("0 news 1")
+		publisher.do("PUBLISH quiet rare")
 		payload := strings.Repeat("m", 4<<20)
 		for range 10 {
 			publisher.args("PUBLISH", "news", payload)
@@ -419,10 +449,10 @@ func TestSlowAgentDelaysNobody(t *testing.T) {
 		if n.messages.Congested() || time.Since(began) > 0 {
 			t.Error("the node waits for an agent")
 		}
-		expectStarts(t, []string{slow.poll(), slow.poll()}, "gap 1", "gap 0")
+		expect(t, []string{slow.poll(), former.poll()}, "gap 0, l:news, quiet rare", "gap 1")
 		publisher.args("PUBLISH", "news", payload+payload) // more than the agent can hold
 		publisher.do("PUBLISH news small")
-		expect(t, []string{slow.poll()}, "gap 1, news small")
+		expect(t, []string{slow.poll(), former.poll()}, "gap 0, l:news, news small", "gap 1, news small")
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/sockio"
 	"repld/internal/kv/layout"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
@@ -49,7 +48,6 @@ type agentServer struct {
 	// numbersAll is set once an active has taken a command for a write that is none in this
 	// release.
 	numbersAll atomic.Bool
-	arrivals   arrivals
 }
 
 // NewAgent returns a server that forwards all commands with data. Call [Server.SetAgentLogins], and
@@ -62,17 +60,7 @@ func NewAgent(o Options, r Remote) (*Server, error) {
 	o.ACL = new(acl.List) // so that nobody logs in before there are passwords
 	a := &agentServer{remote: r}
 	a.names.Store(new([]string))
-	s, err := newServer(o, a)
-	if err != nil {
-		return nil, err
-	}
-	switch a.arrivals.sockets, err = sockio.NewReadySet(); {
-	case err == nil:
-		context.AfterFunc(s.ctx, a.arrivals.sockets.Close)
-	case !errors.Is(err, errors.ErrUnsupported):
-		return nil, errors.Join(err, s.Close())
-	}
-	return s, nil
+	return newServer(o, a)
 }
 
 // SetAgentLogins sets what AUTH accepts, with or without the user's name. It closes the connections

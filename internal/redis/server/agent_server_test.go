@@ -23,9 +23,9 @@ func TestAgentAnswersLikeTheActive(t *testing.T) {
 			"HELLO": `"7.4.1"`, "HELLO 2": `"role" "master"`, "INFO replication": "role:master", "ROLE": `["master"`,
 			"ACL WHOAMI": `"root"`, "CLIENT SETINFO lib-name x": "+OK", "CLIENT NO-EVICT ON": "+OK", "COMMAND INFO get": `"get"`,
 			"CONFIG GET maxclients": "10000", "PUBSUB NUMPAT": ":0", "CLUSTER SLOTS": "cluster support disabled",
-			"JSON.GET k":         "-ERR unknown command",
-			"CLIENT TRACKING ON": "or connect to a node", "CONFIG SET timeout 1": "connect to a node, or use replctl",
-			"SHUTDOWN": "-NOPERM an agent", "REPLD.LINKS 1 x": "-NOPERM an agent", "REPLD.RECEIPTS ON": "put REPLD.RECEIPT before",
+			"JSON.GET k":           "-ERR unknown command",
+			"CONFIG SET timeout 1": "connect to a node, or use replctl",
+			"SHUTDOWN":             "-NOPERM an agent", "REPLD.LINKS 1 x": "-NOPERM an agent", "REPLD.RECEIPTS ON": "put REPLD.RECEIPT before",
 		} {
 			if got := c.do(line); !strings.Contains(got, want) {
 				t.Errorf("%s: got %.200s, want %s", line, got, want)

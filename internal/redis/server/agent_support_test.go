@@ -33,6 +33,7 @@ func newAgentNode(t *testing.T, o Options) *agentNode {
 	n := &agentNode{t: t, state: newFake(t)}
 	o.Backend, o.ACL = n.state, mustParseUsers(t, agentUsers)
 	n.Server = newUnlistenedServer(t, o)
+	n.state.onApplied(n.Applied)
 	return n
 }
 
@@ -67,8 +68,10 @@ func (n *agentNode) stream(user string) *testStream {
 }
 
 // streamOf turns the connection of p into a stream, and keeps asking for reports.
-func streamOf(t *testing.T, p *peer) *testStream {
-	expect(t, p.pipeline("REPLD.LINKS 1 test"), ":1")
+func streamOf(t *testing.T, p *peer) *testStream { return streamOfVersion(t, p, forward.AgentProtocol) }
+
+func streamOfVersion(t *testing.T, p *peer, version int) *testStream {
+	expect(t, p.pipeline(fmt.Sprintf("REPLD.LINKS %d test", version)), fmt.Sprint(":", version))
 	_ = p.conn.SetDeadline(time.Time{})
 	s := &testStream{t: t, conn: p.conn, ended: make(chan struct{})}
 	s.mux = forward.NewMux(p.conn, forward.MuxOptions{})

@@ -88,8 +88,8 @@ func cmdSubscribe(c *call) error {
 	if c.s.pushes.open == nil || c.InExec && kind == pubsub.Shard {
 		return c.Fail("ERR " + strings.ToUpper(c.Cmd.Name) + " isn't allowed for a DENY BLOCKING client")
 	}
-	if a, o := c.s.srv.agent, &c.s.order; a != nil && o.arriving == nil {
-		o.arriving = a.arrivals.watch(c.s)
+	if o := &c.s.order; o.arriving == nil && !c.InExec {
+		o.arriving = c.s.srv.arrivals.watch(c.s)
 	}
 	if err := c.askIfSubscriptionAllowed(); err != nil {
 		return err

@@ -107,7 +107,11 @@ func cmdClientTracking(c *call) error {
 		t.optIn, t.optOut, t.cachingOverride = w.optIn, w.optOut, false
 		t.redirectID.Store(w.redirectID)
 		t.redirectBroken.Store(false)
-		t.enable(w.mode, c.s.identity.user)
+		if c.s.srv.agent == nil {
+			t.enable(w.mode, c.s.identity.user)
+		} else if err := c.enableThroughRelay(w.mode); err != nil {
+			return err
+		}
 	}
 	c.W.OK()
 	return nil

@@ -26,7 +26,8 @@ func (s *Session) collectBatch() {
 		if !ok {
 			return
 		}
-		if e.cmd != nil && (e.mayBlock || e.isolated || e.cmd.Has(commands.Unbatched)) && (!open || e.cmd.Has(commands.Control)) {
+		alone := e.cmd != nil && (e.mayBlock || e.isolated || e.cmd.Has(commands.Unbatched) || s.awaitsRelay(&e))
+		if alone && (!open || e.cmd.Has(commands.Control)) {
 			if len(s.batch.entries) > 0 {
 				s.batch.deferred = slices.Insert(s.batch.deferred, 0, e)
 				return
@@ -36,7 +37,8 @@ func (s *Session) collectBatch() {
 			}
 			s.batch.entries = append(s.batch.entries, e)
 			s.batch.needsSequencer = e.mayBlock
-			s.batch.blocking = e.cmd.Has(commands.Blocking) && e.cmd.ArityOK(len(e.args)) && s.identity.authed
+			waits := e.cmd.Has(commands.Blocking) || s.awaitsRelay(&e)
+			s.batch.blocking = waits && e.cmd.ArityOK(len(e.args)) && s.identity.authed
 			return
 		}
 		s.batch.entries = append(s.batch.entries, e)

@@ -32,6 +32,7 @@ type forwarder struct {
 	reported  bool    // REPLD.EPOCH told the client that its commands are forwarded
 	written   wal.LSN // Written of the last answer
 	unapplied wal.LSN // see awaitOwnInvalidations
+	covered   bool    // an agent's relay fetches the invalidations for the last request
 
 	// Limits the request after a full answer, so that the rest of a long pipeline is not sent again
 	// with each one; 0 after other answers.

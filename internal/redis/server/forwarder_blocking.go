@@ -68,13 +68,9 @@ func (f *forwarder) waitWasCutShort(e *batchEntry, reply []byte) bool {
 }
 
 // prepareBlockingRetry prepares a blocking command that had no effect to wait for the rest of its
-// time. If none is left, it is retried like any other command: only an active that has seen its
-// keys can report a timeout (R14).
+// time.
 func (f *forwarder) prepareBlockingRetry(ctx context.Context, began time.Time, cause any) {
 	s := f.s
-	if f.answerIfInterrupted() {
-		return
-	}
 	e := s.batch.peek()
 	if _, ids := lastIDArgs(e); f.sent && len(ids) > 0 {
 		// The next active would resolve "$" again, and skip the entries added meanwhile.

@@ -35,14 +35,6 @@ func sendEvaluated(p *peer, f *fakeBackend, count int, lines ...string) {
 	eventually(p.t, "the batch is evaluated", func() bool { return len(f.done) == count })
 }
 
-func (p *peer) replies(n int) (all []string) {
-	p.t.Helper()
-	for range n {
-		all = append(all, p.reply())
-	}
-	return all
-}
-
 // onEventLoop runs test for each kind of connection that an event loop serves.
 func onEventLoop(t *testing.T, test func(*testing.T, *Server, *fakeBackend, *peer)) {
 	for _, kind := range []string{"unix", "tcp", "tls"} {

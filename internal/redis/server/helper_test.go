@@ -182,3 +182,23 @@ func expect(t *testing.T, got []string, want ...string) {
 		}
 	}
 }
+
+func (p *peer) replies(n int) (all []string) {
+	p.t.Helper()
+	for range n {
+		all = append(all, p.reply())
+	}
+	return all
+}
+
+// pushedMessages returns the push messages that p has received.
+func (p *peer) pushedMessages() (list []string) {
+	p.t.Helper()
+	for p.send(encode("PING")); ; {
+		m := p.reply()
+		if m == "+PONG" || m == `["pong" ""]` {
+			return list
+		}
+		list = append(list, m)
+	}
+}

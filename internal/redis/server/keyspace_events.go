@@ -14,10 +14,8 @@ import (
 
 // initKeyspaceEvents makes the server's commands emit keyspace events.
 func (s *Server) initKeyspaceEvents() {
-	s.events.Publish = func(list []keyspace.Event) {
-		for _, m := range s.eventMessages(list) {
-			s.messages.Publish(m)
-		}
+	s.events.OnRecordEvents = func(t *kv.Txn, list []keyspace.Event) {
+		s.messages.PublishWith(t, s.eventMessages(list))
 	}
 	s.events.OnReadEvents = func(c *commands.Call, list []keyspace.Event) {
 		session := sessionOf(c)
@@ -41,7 +39,7 @@ func (s *Server) eventMessages(events []keyspace.Event) (list []*pubsub.Message)
 }
 
 func notification(channel, payload string) *pubsub.Message {
-	return &pubsub.Message{Channel: []byte(channel), Payload: []byte(payload), Notification: true}
+	return &pubsub.Message{Channel: []byte(channel), Payload: []byte(payload)}
 }
 
 // Applied is called in log order with the frames that have become visible, before any client that
@@ -49,9 +47,7 @@ func notification(channel, payload string) *pubsub.Message {
 func (s *Server) Applied(frames []*wal.Frame) {
 	s.epochs.record(frames, s.opts.StateVersion())
 	s.tracking.Applied(frames)
-	last := frames[len(frames)-1].Last()
-	s.events.PublishUpTo(last)
-	s.messages.Applied(last)
+	s.messages.Applied(frames[len(frames)-1].Last()) // second: a poll takes it to cover invalidations
 	if s.feed != nil {
 		s.feed.OnApplied(frames)
 	}
@@ -67,10 +63,7 @@ func (s *Server) StateReplaced() {
 
 // SteppedDown is called when this node stops being the active. It drops pending events and
 // messages, because writes that are not yet visible may never be.
-func (s *Server) SteppedDown() {
-	s.events.DropPending()
-	s.messages.SteppedDown()
-}
+func (s *Server) SteppedDown() { s.messages.SteppedDown() }
 
 // FieldsExpired is called when a record deletes expired fields of a hash.
 func (s *Server) FieldsExpired(t *kv.Txn, hash kv.ExpiringHash) { s.events.EmitFieldsExpired(t, hash) }

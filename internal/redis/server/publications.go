@@ -1,8 +1,6 @@
 package server
 
 import (
-	"slices"
-
 	"repld/internal/kv"
 	"repld/internal/redis/pubsub"
 	"repld/wal"
@@ -17,8 +15,7 @@ import (
 type publications struct {
 	srv      *Server
 	messages []*pubsub.Message
-	recorded int            // so many of the first messages belong to records
-	record   *pubsub.Record // from attach until the record is appended or aborted
+	recorded int // so many of the first messages belong to records
 }
 
 // add queues a message to be sent once everything executed before it is committed. It returns
@@ -31,25 +28,15 @@ func (p *publications) add(kind pubsub.Kind, channel, payload []byte) int {
 	return p.srv.messages.CountReceivers(m)
 }
 
-// attach gives the messages from an index on to the record of t, which is complete. The earlier
-// messages of the batch go with them, because they must not be overtaken.
-func (p *publications) attach(t *kv.Txn, from int) {
-	pubsub.NoteChannels(t, p.messages[from:])
-	p.record = p.srv.messages.BeginRecord(slices.Clone(p.unsent()))
+// attach gives the messages to the record of t, which is complete and has published the last of
+// them. The earlier ones of the batch go with those, because they must not be overtaken.
+func (p *publications) attach(t *kv.Txn) {
+	p.srv.messages.PublishWith(t, p.unsent())
 	t.OnAppend(func(lsn wal.LSN) {
 		if lsn != 0 {
-			p.record.Appended(lsn)
-			p.record, p.recorded = nil, len(p.messages)
+			p.recorded = len(p.messages)
 		}
 	})
-}
-
-// endRecord is called when the sequencer has appended or refused a record.
-func (p *publications) endRecord() {
-	if p.record != nil {
-		p.record.Abort()
-		p.record = nil
-	}
 }
 
 // unsent returns the messages that are lost unless send is called.

@@ -7,6 +7,8 @@ import "repld/wal"
 type (
 	// causeNoLink: no link to an active could be opened.
 	causeNoLink struct{}
+	// causeLinkLimit: the active admits no further link. An idle one serves only short commands.
+	causeLinkLimit struct{ holdsLink bool }
 	// causeLinkLost: a link failed before its answer.
 	causeLinkLost struct{}
 	// causeRefused: the active of an epoch refused a request.

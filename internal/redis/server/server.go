@@ -79,7 +79,7 @@ type Server struct {
 
 	refusedWrites  writelimit.Tally
 	subscribing    subscribeQueue // connections whose SUBSCRIBE has been read
-	changing       subscribeQueue // the same, but only until it is executed, not confirmed
+	arrivals       arrivals
 	handshaking    subscribeQueue // new connections, whose next command may be one
 	handshakeWaits waitBudget
 	loopWaits      waitBudget
@@ -188,15 +188,16 @@ func newServer(o Options, agent *agentServer) (*Server, error) {
 	s.retries = forward.NewRetries(s.ctx, s.active)
 	s.links = forward.NewPool(forward.PoolOptions{
 		From: s.active, Retries: s.retries,
-		LocalOutcome: s.forwardedOutcome, MaxReplyBytes: o.MaxOutputBytes,
+		LocalOutcome: s.forwardedOutcome, MaxReplyBytes: o.MaxOutputBytes, Limited: agent != nil,
 	})
 	s.relay = forward.NewRelay(s.ctx, forward.RelayOptions{
 		From: o.Messages, To: &s.messages, Committed: o.Backend.Committed,
 		LocalUnsent: func(ctx context.Context, after wal.LSN) ([]pubsub.Topic, error) {
 			return s.findUnsent(ctx, after, time.Time{})
 		},
-		AwaitChanges: s.awaitChanges, Wait: o.ForwardWait, Logger: o.Logger,
+		Wait: o.ForwardWait, Logger: o.Logger,
 		Agent: agent != nil, MaxMessage: o.Memory.Total() / 8, // a message is copied several times
+		Tracks: func() bool { return agent.remote.Report().Tracks }, Invalidate: s.invalidateRelayed,
 	})
 	s.mu.listeners = make(map[net.Listener]bool)
 	s.mu.sessions = make(map[int64]*Session)

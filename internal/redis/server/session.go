@@ -167,7 +167,9 @@ func newSession(srv *Server, id int64, addr, laddr string, auth bool) *Session {
 	s.blocker = blocker{s: s, retryFn: s.blocker.retry}
 	s.tx.s, s.uploads.s, s.held.s = s, s, s
 	s.audit.s = s
-	s.order = subscribeOrder{srv: srv, batch: &s.batch, identity: &s.identity, input: &s.input, subscriptions: &s.subscriptions}
+	s.order = subscribeOrder{
+		srv: srv, batch: &s.batch, identity: &s.identity, input: &s.input, subscriptions: &s.subscriptions, fwd: &s.fwd,
+	}
 	s.long = longWork{s: s, onLong: s.long.handle}
 	s.submission.init(s)
 	s.memory.init(s)
@@ -442,6 +444,7 @@ func (s *Session) finishBatch() {
 	s.reads.close()
 	s.confirmation.endBatch()
 	s.blocker.lastIDsCurrent = nil
+	s.tracker.hasRead = false
 	s.uploads.end()
 	if !s.relayed { // a forwarded batch may yet be refused: see linkHandler.execute
 		s.published.send()
@@ -475,6 +478,7 @@ func (s *Session) Close() {
 	s.StopPushes()
 	if s.relayed {
 		s.srv.messages.RemoveLink(s.relayLink())
+		s.agent.endTracking()
 	}
 	if s.reads.view != nil {
 		_ = s.reads.view.Close() // no client is left to report the error to

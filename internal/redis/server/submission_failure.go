@@ -35,6 +35,10 @@ func (sub *submission) handleFailure(err error) bool {
 		sub.closeIfWritesRepeat()
 	case !sub.evaluated: // nothing ran, so nothing is unknown
 		sub.rewriteRefused(resp.Errorf("ERR", "%v", err))
+	case s.relayed && !s.batch.wroteRecord() && !s.batch.mayBlockOnKey():
+		// What it has read may never be committed, but it has done nothing, and can be sent again.
+		s.refused = backend.UnconfirmedError(sub.epoch)
+		s.published.clear()
 	case sub.closesIfUnknown():
 		s.srv.stats.Unknown.Add(1)
 		s.out.Truncate(sub.base)
@@ -49,13 +53,13 @@ func (sub *submission) handleFailure(err error) bool {
 }
 
 // closesIfUnknown reports whether an unknown outcome ends the connection without a reply: for a
-// blocking command (see [blocker.finish]), and for a standby that can ask the next active for the
-// outcome. The messages of such a batch are dropped, which only a failover may hide from the
+// blocking command (see [blocker.finish]), and for a standby, which asks the next active for the
+// outcome or repeats what had no effect. The messages of such a batch are dropped, which only a failover may hide from the
 // client (R25).
 func (sub *submission) closesIfUnknown() bool {
 	s := sub.s
 	hidesLoss := len(s.published.unsent()) > 0 && s.srv.opts.Backend.Active()
-	return s.batch.mayBlockOnKey() || (s.served.SavesReplies() && !hidesLoss)
+	return s.batch.mayBlockOnKey() || (s.relayed && !hidesLoss)
 }
 
 // rewriteRefused replaces the replies of a batch that wrote nothing to the log. Writes get

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,17 +13,19 @@ import (
 
 // Clients such as go-redis send SUBSCRIBE, do not await its reply, and publish on another
 // connection. Redis executes the two in the order of their arrival. Here SUBSCRIBE first leaves the
-// event loop, and on a standby waits for the active. A batch that may publish therefore waits for
-// the subscriptions that this node has read before it.
+// event loop, and on a standby or an agent waits for the active. A batch that may publish therefore
+// waits for the subscriptions that this node has read before it. So does any batch that is
+// forwarded, because it may lead to a message from another machine, as a task of Celery does.
 //
 // The node may not even have read the SUBSCRIBE. A message that would reach nobody therefore also
-// waits for the other event loops, and for the next command of the connections that are new, or
-// have only sent a handshake. Doing so for every message would slow down all publishers.
+// waits for the other event loops, for the [arrivals] of subscribers, and for the next command of
+// the connections that are new, or have only sent a handshake. Doing so for every message would
+// slow down all publishers.
 
 // How long one connection can delay publishers. Its client may be stuck or idle.
 const (
 	maxSubscribeDelay = time.Second
-	maxRelayDelay     = 100 * time.Millisecond // the same for the messages from the active
+	maxArrivalDelay   = 100 * time.Millisecond
 	maxHandshakeDelay = 10 * time.Millisecond
 	maxLoopDelay      = 100 * time.Millisecond
 )
@@ -114,14 +115,6 @@ func (q *subscribeQueue) await(ctx context.Context) {
 
 func (q *subscribeQueue) empty() bool { return q.newest.Load() == nil }
 
-// awaitChanges waits for the changes of subscriptions that this node has read. It first lets the
-// sessions read that are ready to, because the scheduler prefers the goroutines that have just
-// passed on the active's answer.
-func (s *Server) awaitChanges(ctx context.Context) {
-	runtime.Gosched()
-	s.changing.await(ctx)
-}
-
 // subscribeOrder orders the batches of one session with the subscriptions of the others.
 type subscribeOrder struct {
 	srv           *Server
@@ -129,15 +122,15 @@ type subscribeOrder struct {
 	identity      *identity
 	input         *commandReader
 	subscriptions *subscriptions
+	fwd           *forwarder
 	relayed       bool // the batches have been ordered by the standby that forwards them
 
-	// In Server.subscribing and Server.changing, while the session executes changes of
-	// subscriptions that it has read.
-	subscribe, change *pendingSubscribe
-	subscribed        bool              // one of those has added a subscription
-	handshake         *pendingSubscribe // in Server.handshaking, until the next batch
-	pastHandshake     bool
-	arriving          *subscriberInput // on an agent, once the connection has subscribed
+	// In Server.subscribing, while the session executes changes of subscriptions that it has read.
+	subscribe     *pendingSubscribe
+	subscribed    bool              // one of those has added a subscription
+	handshake     *pendingSubscribe // in Server.handshaking, until the next batch
+	pastHandshake bool
+	arriving      *subscriberInput // once the connection has subscribed
 
 	// What the batch has yet to wait for.
 	afterSubscribes, afterHandshakes, afterArrivals, afterLoops, afterStandbys bool
@@ -154,10 +147,7 @@ func (o *subscribeOrder) beginBatch() {
 		return
 	}
 	o.noteChanges()
-	forwards := srv.agent != nil && slices.ContainsFunc(entries, o.mustFollowSubscribes)
-	if len(entries) == 0 || forwards {
-		o.arriving.parsed(forwards)
-	}
+	o.noteParsed()
 	if len(entries) == 0 {
 		return
 	}
@@ -167,7 +157,8 @@ func (o *subscribeOrder) beginBatch() {
 		o.pastHandshake = slices.ContainsFunc(entries, endsHandshake)
 	}
 	// A connection moves from the first queues to the last, so they are read in that order.
-	o.afterArrivals = forwards && srv.agent.arrivals.mustWait()
+	o.afterArrivals = srv.arrivals.inUse() && slices.ContainsFunc(entries, o.mustFollowArrivals) &&
+		srv.arrivals.mustWait()
 	o.afterHandshakes = !srv.handshaking.empty() && srv.handshakeWaits.allows() &&
 		slices.ContainsFunc(entries, o.reachesNobody)
 	o.afterLoops = srv.conns.HasSeveralLoops() && slices.ContainsFunc(entries, isPublish) &&
@@ -176,19 +167,39 @@ func (o *subscribeOrder) beginBatch() {
 		(!srv.subscribing.empty() && slices.ContainsFunc(entries, o.mustFollowSubscribes))
 }
 
-// mustFollowSubscribes reports whether e waits for earlier subscriptions. The active sends an agent
-// only what it has been told of, so there any command may lead to a message that would be lost.
-func (o *subscribeOrder) mustFollowSubscribes(e batchEntry) bool {
-	if o.srv.agent != nil {
-		return e.cmd != nil && agentRouteOf(e.cmd) == routeActive
+// noteParsed ends the wait for this connection's input once no SUBSCRIBE can be next. A connection
+// that has no subscription and uses data is back in its pool, and may return to the event loop.
+func (o *subscribeOrder) noteParsed() {
+	if o.arriving == nil {
+		return
 	}
-	return mayPublish(e)
+	busy := slices.ContainsFunc(o.batch.entries, func(e batchEntry) bool { return o.fwd.needsActive(e.cmd) })
+	switch {
+	case busy && !o.subscriptions.client.Subscribed():
+		o.arriving.close()
+		o.arriving = nil
+	case busy, len(o.batch.entries) == 0:
+		o.arriving.parsed(busy)
+	}
 }
 
-// holdUntilReported lets an agent's other commands wait for as long as the session waits for the
+// isForwarded reports whether e goes to an active that may not know the latest subscriptions yet.
+func (o *subscribeOrder) isForwarded(e batchEntry) bool {
+	return o.fwd.mode >= forwardAlways && o.fwd.needsActive(e.cmd) && o.srv.relay.Follows()
+}
+
+func (o *subscribeOrder) mustFollowSubscribes(e batchEntry) bool {
+	return mayPublish(e) || o.isForwarded(e)
+}
+
+func (o *subscribeOrder) mustFollowArrivals(e batchEntry) bool {
+	return o.isForwarded(e) || o.reachesNobody(e)
+}
+
+// holdUntilReported lets the forwarded commands wait for as long as the session waits for the
 // active. [maxSubscribeDelay] is for a client that is stuck.
 func (o *subscribeOrder) holdUntilReported() {
-	if o.srv.agent != nil && o.subscribe != nil {
+	if o.subscribe != nil {
 		o.srv.subscribing.extend(o.subscribe, o.srv.opts.ForwardWait)
 	}
 }
@@ -207,7 +218,6 @@ func (o *subscribeOrder) noteChanges() {
 	}
 	if o.subscribe == nil && (o.batch.blocking || o.hasMoreInput()) {
 		o.subscribe = o.srv.subscribing.begin(maxSubscribeDelay)
-		o.change = o.srv.changing.begin(maxRelayDelay)
 	}
 	o.subscribed = o.subscribed || o.batch.blocking
 }
@@ -226,8 +236,7 @@ func (o *subscribeOrder) endChanges() {
 	} else {
 		queue.end(p)
 	}
-	o.srv.changing.end(o.change)
-	o.subscribe, o.change, o.subscribed = nil, nil, false
+	o.subscribe, o.subscribed = nil, false
 }
 
 // await waits for the subscriptions that precede the batch, and for standbys that fall behind.
@@ -244,7 +253,7 @@ func (o *subscribeOrder) await(ctx context.Context) {
 		o.srv.handshaking.await(ctx)
 	}
 	if o.afterArrivals {
-		o.srv.agent.arrivals.queue.await(ctx)
+		o.srv.arrivals.queue.await(ctx)
 	}
 	if o.afterSubscribes {
 		o.srv.subscribing.await(ctx)
@@ -279,9 +288,8 @@ func (o *subscribeOrder) expectSubscribe() {
 func (o *subscribeOrder) leaveQueues() {
 	o.srv.subscribing.end(o.subscribe)
 	o.srv.handshaking.end(o.handshake)
-	o.srv.changing.end(o.change)
 	o.arriving.close()
-	o.subscribe, o.change, o.handshake, o.arriving = nil, nil, nil, nil
+	o.subscribe, o.handshake, o.arriving = nil, nil, nil
 }
 
 // reachesNobody reports whether e publishes a message that has no subscriber now.

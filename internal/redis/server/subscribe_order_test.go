@@ -45,30 +45,58 @@ func TestPublishDoesNotOvertakeSubscribe(t *testing.T) {
 	}
 }
 
-// R25: a standby holds a message from the active until it has executed the changes that it has
-// read, even if the SUBSCRIBE is behind others.
-func TestRelayDoesNotOvertakeSubscribe(t *testing.T) {
+// R25: what a standby forwards does not overtake a SUBSCRIBE that it has read, even if that is
+// behind other changes. A task could otherwise publish its result to nobody.
+func TestForwardedCommandFollowsSubscribe(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := newSimulatedPair(t)
-		standby := newUnlistenedServer(t, Options{Backend: newFake(t), Messages: p})
-		p.connect(standby).do("SUBSCRIBE other")
-		s := newSession(standby, 100, "here", "there", false)
-		t.Cleanup(s.Close)
-		pushed := make(chan []byte, 10)
-		s.pushes.open = func() func([]byte) { return func(b []byte) { pushed <- b } }
-		s.Input().Feed([]byte("UNSUBSCRIBE old\r\nSUBSCRIBE news\r\n"))
-		s.Step(t.Context())
-		p.connect(p.active).do("PUBLISH news hi")
-		passTime(maxRelayDelay / 2)
-		for st := s.Step(t.Context()); st != conn.NeedInput; st = s.Step(t.Context()) {
-			s.RunBlocking(t.Context())
-		}
-		s.OutputQueued()
-		passTime(time.Second)
-		if len(pushed) != 2 {
-			t.Errorf("%d pushes, want the confirmation and the message", len(pushed))
-		}
+		standby := newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p, Messages: p})
+		subscriber, caller, worker := p.connect(standby), p.connect(standby), p.connect(p.active)
+		subscriber.do("SUBSCRIBE old")
+		caller.do("INCR warm")
+		worker.send("BLPOP tasks 0\r\nPUBLISH result done\r\n")
+		subscriber.send("UNSUBSCRIBE old\r\n") // whose report the next one must wait for
+		passTime(simulatedLatency / 4)
+		subscriber.send("SUBSCRIBE result\r\n")
+		passTime(simulatedLatency / 4)
+		caller.do("RPUSH tasks t")
+		expect(t, worker.replies(2), `["tasks" "t"]`, ":1")
+		expect(t, subscriber.replies(3)[2:], `["message" "result" "done"]`)
 	})
+}
+
+// A message that is on its way to a standby or an agent does not reach a later subscriber.
+func TestSubscriberGetsNothingFromBefore(t *testing.T) {
+	for name, connectors := range map[string]func(*testing.T) (publisher *peer, connect func() *peer){
+		"standby": func(t *testing.T) (*peer, func() *peer) {
+			p := newSimulatedPair(t)
+			standby := newUnlistenedServer(t, Options{Backend: newFake(t), Forward: p, Messages: p})
+			return p.connect(p.active), func() *peer { return p.connect(standby) }
+		},
+		"agent": func(t *testing.T) (*peer, func() *peer) {
+			n := newAgentNode(t, Options{})
+			_, connect := newTestAgent(t, n.stream("app"))
+			near, far := simulatedPipe(0)
+			n.startSession(far, true, false)
+			publisher := peerOf(t, near)
+			publisher.do("AUTH app pw")
+			return publisher, connect
+		},
+	} {
+		bubble.Run(t, name, func(t *testing.T) {
+			publisher, connect := connectors(t)
+			early := connect()
+			early.do("SUBSCRIBE news")
+			passTime(time.Second)
+			late := connect()
+			publisher.pipeline("PUBLISH news 1", "PUBLISH other x", "PUBLISH news 2", "PUBLISH other x")
+			late.send("SUBSCRIBE news\r\n")
+			expect(t, late.replies(1), `["subscribe" "news" :1]`)
+			expect(t, publisher.pipeline("PUBLISH news 3"), ":2")
+			expect(t, late.replies(1), `["message" "news" "3"]`)
+			expect(t, early.replies(3), `["message" "news" "1"]`, `["message" "news" "2"]`, `["message" "news" "3"]`)
+		})
+	}
 }
 
 // R12: a subscription that never completes does not stop publishers.

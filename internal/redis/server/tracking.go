@@ -27,6 +27,7 @@ type tracker struct {
 	optIn, optOut bool
 	// CLIENT CACHING overrides optIn or optOut for the next command or transaction.
 	cachingOverride bool
+	hasRead         bool         // the batch has a read that the client may cache
 	redirectID      atomic.Int64 // client that receives the invalidations; 0 for this one
 	redirectBroken  atomic.Bool  // that client has disconnected
 	visibleMode     atomic.Int32 // for other sessions: 0, trackRead or trackBroadcast
@@ -67,9 +68,12 @@ func (s *Server) initTracking() {
 		cmd.Do = func(c *commands.Call) error {
 			if s.tracking.InUse() {
 				session := sessionOf(c)
-				if reads {
+				switch {
+				case reads && session.agent != nil:
+					session.agent.tracked.trackReads(c, &session.reads)
+				case reads:
 					session.tracker.trackReads(c.Cmd, c.Args, false)
-				} else {
+				default:
 					session.tracker.trackWrite(c, len(session.batch.entries) > 1)
 				}
 			}
@@ -91,6 +95,7 @@ func (t *tracker) trackReads(cmd *commands.Command, args [][]byte, lagged bool) 
 	}
 	// In broadcast mode too: an invalidation before the reply would leave a stale value cached.
 	t.pushes.hold()
+	t.hasRead = true
 	cmd.EachKey(args, func(i int, _ commands.KeyAccess) bool {
 		if !t.mode.Broadcast {
 			t.srv.tracking.Track(t.subscriber, args[i])
@@ -133,7 +138,9 @@ func (t *tracker) endCommand(cmd *commands.Command, inTransaction bool) (noLoopW
 
 // recordForwardedWrite keeps the invalidations of a write that the active executed from the client.
 func (t *tracker) recordForwardedWrite(lsn wal.LSN) {
-	t.srv.tracking.RecordWriter(t.subscriber, lsn, true)
+	if t.srv.agent == nil { // whose invalidations name no record
+		t.srv.tracking.RecordWriter(t.subscriber, lsn, true)
+	}
 }
 
 // Invalidate implements [tracking.Client].
@@ -191,6 +198,9 @@ func (t *tracker) enable(m tracking.Mode, u *acl.User) {
 
 func (t *tracker) disable() {
 	if t.subscriber != nil {
+		if t.srv.agent != nil {
+			t.leaveRelay()
+		}
 		t.srv.tracking.Unsubscribe(t.subscriber)
 		t.pushes.removeSource()
 	}

@@ -191,18 +191,6 @@ func (all trackingClients) step(line string) string {
 	return strings.ReplaceAll(said, ":"+all.id, ":ID")
 }
 
-// pushedMessages returns the push messages that p has received.
-func (p *peer) pushedMessages() (list []string) {
-	p.t.Helper()
-	for p.send(encode("PING")); ; {
-		m := p.reply()
-		if m == "+PONG" || m == `["pong" ""]` {
-			return list
-		}
-		list = append(list, m)
-	}
-}
-
 // A client that reads a value while it changes either gets an invalidation after the reply or reads
 // the new value.
 func TestNoStaleValue(t *testing.T) {

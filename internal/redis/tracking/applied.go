@@ -47,6 +47,21 @@ func (t *Table) Applied(frames []*wal.Frame) {
 	t.broadcast(changed)
 }
 
+// Changed replaces [Table.Applied] on an agent, which has no log. Unless upTo is 0, it has now been
+// told of all changes up to that record.
+func (t *Table) Changed(keys [][]byte, upTo wal.LSN) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	changed := map[string]*Subscriber{}
+	for _, key := range keys {
+		t.applyChange(key, nil, changed)
+	}
+	t.broadcast(changed)
+	if upTo != 0 {
+		t.announceLocked(upTo)
+	}
+}
+
 func (t *Table) announceLocked(last wal.LSN) {
 	t.invalidated.Store(uint64(last))
 	if t.mu.advanced != nil {
@@ -90,15 +105,20 @@ func (t *Table) applyEffect(e layout.Effect, author *Subscriber, changed map[str
 		clear(changed)
 		t.invalidateAllLocked()
 	case e.Key != nil && (e.Row == layout.RowKey || e.Row == layout.RowCollection):
-		t.invalidateKey(e.Key, author)
-		if t.mu.prefixes.subscribers.Len() == 0 {
-			return
-		}
-		if by, again := changed[string(e.Key)]; again && by != author {
-			author = nil
-		}
-		changed[string(e.Key)] = author
+		t.applyChange(e.Key, author, changed)
 	}
+}
+
+// applyChange notifies the readers of key, and adds it to changed if anybody wants broadcasts.
+func (t *Table) applyChange(key []byte, author *Subscriber, changed map[string]*Subscriber) {
+	t.invalidateKey(key, author)
+	if t.mu.prefixes.subscribers.Len() == 0 {
+		return
+	}
+	if by, again := changed[string(key)]; again && by != author {
+		author = nil
+	}
+	changed[string(key)] = author
 }
 
 // broadcast sends invalidations to the subscribers in broadcast mode.

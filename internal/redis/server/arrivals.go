@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -9,27 +10,26 @@ import (
 )
 
 // Celery sends SUBSCRIBE on one connection, and its task on another without awaiting the reply. On
-// a busy machine, an agent can forward the task, and a worker can publish its result, before the
-// subscriber's goroutine has even run. A standby would still get that message in time, but the
-// active sends none to an agent that has not reported the subscription.
+// a busy machine, the task can be forwarded, and a worker can publish its result, before the
+// subscriber's goroutine has even run. A PUBLISH on the active can overtake it likewise.
 //
-// Before an agent forwards a batch, it therefore asks the kernel whether a connection that has ever
-// subscribed has input, and waits until that is parsed. The event loop orders the other
-// connections.
+// Before such a batch, the server therefore asks the kernel whether a subscriber's connection has
+// input, and waits until that is parsed. The event loop orders the other connections.
 
-// arrivals is the input of an agent's subscribers that has arrived, and is not parsed yet.
+// arrivals is the input of subscribers that has arrived, and is not parsed yet.
 type arrivals struct {
 	queue   subscribeQueue
-	sockets *sockio.ReadySet // nil if the system has none
+	open    sync.Once
+	sockets *sockio.ReadySet // from the first subscriber on; nil if the system gives none
 	count   atomic.Int64     // of the subscribers
 	byID    sync.Map         // each *subscriberInput
 }
 
-// mustWait queues the input that the kernel holds, and reports whether the queue has any.
+func (a *arrivals) inUse() bool { return a.count.Load() > 0 }
+
+// mustWait queues the input that the kernel holds, and reports whether the queue has any. The
+// arrivals must be in use.
 func (a *arrivals) mustWait() bool {
-	if a.count.Load() == 0 {
-		return false
-	}
 	for _, id := range a.sockets.AppendReady(nil) {
 		if in, ok := a.byID.Load(id); ok {
 			in.(*subscriberInput).noteUnread()
@@ -38,11 +38,19 @@ func (a *arrivals) mustWait() bool {
 	return !a.queue.empty()
 }
 
-// watch returns the input of a session that subscribes for the first time, or nil if it cannot be
+// watch returns the input of a session that is about to subscribe, or nil if it cannot be
 // watched.
 func (a *arrivals) watch(s *Session) *subscriberInput {
-	in := &subscriberInput{all: a, id: s.info.ID, socket: s.presence.Socket()}
-	if a.sockets == nil || in.socket == nil || a.sockets.Add(in.socket, in.id) != nil {
+	in := &subscriberInput{all: a, id: s.info.ID, socket: s.presence.Socket(), session: s}
+	if in.socket == nil {
+		return nil
+	}
+	a.open.Do(func() {
+		if a.sockets, _ = sockio.NewReadySet(); a.sockets != nil { // otherwise nobody is watched
+			context.AfterFunc(s.srv.ctx, a.sockets.Close)
+		}
+	})
+	if a.sockets == nil || a.sockets.Add(in.socket, in.id) != nil {
 		return nil
 	}
 	s.pushes.keepAccepting() // which keeps it off the event loop, whose reads are not announced
@@ -54,9 +62,10 @@ func (a *arrivals) watch(s *Session) *subscriberInput {
 
 // subscriberInput is the part of [arrivals] that belongs to one connection.
 type subscriberInput struct {
-	all    *arrivals
-	id     int64
-	socket syscall.RawConn
+	all     *arrivals
+	id      int64
+	socket  syscall.RawConn
+	session *Session
 
 	mu     sync.Mutex
 	unread *pendingSubscribe // input is in the kernel
@@ -75,7 +84,7 @@ func (in *subscriberInput) noteUnread() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.unread == nil && !in.busy && in.readable() {
-		in.unread = in.all.queue.begin(maxRelayDelay)
+		in.unread = in.all.queue.begin(maxArrivalDelay)
 	}
 }
 
@@ -85,7 +94,7 @@ func (in *subscriberInput) beforeRead() {
 	in.all.queue.end(in.taken)
 	in.taken, in.unread, in.busy = in.unread, nil, false
 	if in.taken == nil {
-		in.taken = in.all.queue.begin(maxRelayDelay)
+		in.taken = in.all.queue.begin(maxArrivalDelay)
 	}
 }
 
@@ -105,11 +114,14 @@ func (in *subscriberInput) parsed(busy bool) {
 	}
 }
 
-// close is called when the session ends. in may be nil.
+// close ends the watch. The session calls it, and in may be nil.
 func (in *subscriberInput) close() {
 	if in != nil {
 		in.parsed(true)
 		in.all.byID.Delete(in.id)
 		in.all.count.Add(-1)
+		in.all.sockets.Remove(in.socket)
+		in.session.presence.AnnounceReads(nil)
+		in.session.pushes.removeSource()
 	}
 }
