@@ -97,7 +97,8 @@ func TestAgentCacheModel(t *testing.T) {
 				for _, c := range clients {
 					readers.Go(func() {
 						for ; !done.Load(); time.Sleep(2 * time.Millisecond) {
-							delete(c.cache, fmt.Sprint("k", latest.Load())) // so that a read races the write
+							// So that a read races the write.
+							delete(c.cache, fmt.Sprint("k", latest.Load()))
 							c.read(fmt.Sprint("k", latest.Load()))
 							c.read(fmt.Sprint("k", rand.N(keys)))
 						}

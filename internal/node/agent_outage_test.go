@@ -24,6 +24,8 @@ func TestAgentDeliversJobAfterOutage(t *testing.T) {
 			active := s.startSettled()
 			a, producer := s.startAgent("pw", "a", "b", "c"), s.startAgent("pw", "a", "b", "c")
 			patient, hasty, idle := a.client(a.socket), a.client(a.socket), a.client(a.socket)
+			subscriber := a.client(a.socket)
+			subscriber.match("SUBSCRIBE control", "subscribe")
 			patient.send("BRPOP patient 0")
 			hasty.send("BRPOP hasty 2")
 			idle.send("BRPOP idle 0")
@@ -32,11 +34,17 @@ func TestAgentDeliversJobAfterOutage(t *testing.T) {
 			pusher := producer.client(producer.socket)
 			pusher.ask("LPUSH patient job", ":1")
 			pusher.ask("LPUSH hasty job", ":1")
-			time.Sleep(outage)
+			pusher.ask("PUBLISH control stop", ":1")
+			if err := subscriber.skipTo("stop", outage); !errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("a worker that is also a subscriber would have given up its pop: %v", err)
+			}
 			pusher.ask("EXISTS patient hasty", ":0")
 			a.machine.Silence(false)
 			requireNoError(t, patient.skipTo("job", waitTimeout))
 			requireNoError(t, hasty.skipTo("job", waitTimeout))
+			if err := subscriber.skipTo("stop", 3*time.Second); errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Error("the subscriber has missed its message, and is connected")
+			}
 
 			// A pop that has taken nothing goes on, or loses its connection if that has no proof.
 			time.Sleep(time.Second)

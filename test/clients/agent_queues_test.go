@@ -9,6 +9,7 @@ import (
 	"os"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -58,7 +59,9 @@ func nodeFaults(t *testing.T, c *cluster.Cluster) []nodeFault {
 // TestAgentsRunEachJobOnce has producers and Celery's callers on one agent, and all workers on
 // another. They have no credentials, and their default timeouts and retries. Whichever node fails,
 // no producer gets an error, each job runs once, and Celery gets every result. A planned change
-// closes no subscriber. AGENT_FAULTS is the number of faults; the default is one of each kind.
+// closes no subscriber, and one of keyspace events keeps no old value. AGENT_FAULTS is the number
+// of faults; the default is one of each kind. Before them, the workers' machine loses its network
+// for 20 s, and with AGENT_FAULTS also for 4 minutes.
 //
 // Faults: P1 (SIGKILL of any node under job queues that use agents)
 func TestAgentsRunEachJobOnce(t *testing.T) {
@@ -72,6 +75,12 @@ func TestAgentsRunEachJobOnce(t *testing.T) {
 	count, err := strconv.Atoi(cmp.Or(os.Getenv("AGENT_FAULTS"), strconv.Itoa(len(faults))))
 	cluster.Must(t, err)
 	front, back := c.StartAgent(c.UserFolder("app")), c.StartAgent(c.UserFolder("app"))
+	outages := []time.Duration{20 * time.Second}
+	if os.Getenv("AGENT_FAULTS") != "" {
+		outages = append(outages, 4*time.Minute)
+	}
+	route := followRoute(t, c.Connect(back.OverSocket()))
+	t.Run("no network", func(t *testing.T) { loseNetwork(t, c, libraries["Celery"], back, outages) })
 	t.Setenv("NO_JOB_FAILS", "1")
 	apps := startProducers(t, libraries, c.Dir, front.Socket)
 	apps.startWorkers(back.Socket)
@@ -92,7 +101,7 @@ func TestAgentsRunEachJobOnce(t *testing.T) {
 		}
 		t.Logf("fault %d: %s, node %s, epoch %d", i+1, f.name, victim.Name, before.Epoch)
 		checkSubscriber := subscribeToAll(t, client)
-		f.begin(victim)
+		route.changeDuring(t, client, func() { f.begin(victim) })
 		if !f.ofStandby {
 			c.WaitActive(before.Epoch, limit, victim.Name)
 		}
@@ -109,7 +118,8 @@ func TestAgentsRunEachJobOnce(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	t.Logf("Celery: %d results over %d faults", results.total.Load(), count)
+	t.Logf("over %d faults: %d results of Celery, %d subscriptions to keyspace events",
+		count, results.total.Load(), route.rereads.Load())
 }
 
 // subscribeToAll subscribes to every channel. check ends that, and returns an error unless the same

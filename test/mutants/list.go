@@ -57,7 +57,7 @@ func layers(l ...Layer) []Layer { return l }
 func List() []Mutant {
 	var all []Mutant
 	for _, part := range [][]Mutant{
-		agentMutants, chainMutants, restoreMutants, purgeMutants,
+		agentMutants, agentMessageMutants, chainMutants, restoreMutants, purgeMutants,
 		logMutants, failoverMutants, replicateMutants, electionMutants, nodeMutants, stateMutants,
 		typeMutants, trapMutants, evidenceMutants, agreementMutants, quiesceMutants, dataMutants,
 		gateMutants, networkMutants, timeMutants, targetMutants, progressMutants, standbyLeaseMutants,

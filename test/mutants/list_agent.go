@@ -60,7 +60,7 @@ var agentMutants = []Mutant{
 	{Name: "agent-polls-like-a-standby", Rule: "R40", File: "internal/redis/server/relay.go",
 		Find:    "(s.agent == nil || selection != nil)",
 		Replace: "true", Layers: layers(sessionTests.only("TestAgentGetsOnlyItsOwnMessages"))},
-	{Name: "agent-queue-has-no-limit", Rule: "R40", File: "internal/redis/pubsub/selection.go",
+	{Name: "agent-queue-has-no-limit", Rule: "R40", File: "internal/redis/pubsub/selection_queue.go",
 		Find:    "s.bytes > maxSelectedBytes",
 		Replace: "false", Layers: layers(sessionTests.only("TestSlowAgentDelaysNobody"))},
 	{Name: "agent-decides-what-is-a-write", Rule: "R21", Critical: true, File: "internal/redis/server/submission.go",
@@ -76,6 +76,6 @@ var agentMutants = []Mutant{
 		Find:    "w.allow(w.step, w.slow != nil)",
 		Replace: "w.allow(w.step, false)", Layers: layers(discoveryTests.only("TestOpener"))},
 	{Name: "agent-overtakes-subscription", Rule: "R25", File: "internal/redis/server/subscribe_order.go",
-		Find:    "e.cmd != nil && agentRouteOf(e.cmd) == routeActive",
+		Find:    "mayPublish(e) || o.isForwarded(e)",
 		Replace: "mayPublish(e)", Layers: layers(sessionTests.only("TestAgentHoldsCommandsBehindSubscription"))},
 }

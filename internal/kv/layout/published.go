@@ -2,9 +2,9 @@ package layout
 
 import "repld/wal"
 
-// NotePublished names a channel on which the record's transaction or script has published:
-// 1 for a shard channel, or else 0 · name. Without these fields it stands for any channel. The
-// message itself is never logged. Releases up to 0.8.0 do not write this note.
+// NotePublished names a channel on which the record has a message or a keyspace event: 1 for a
+// shard channel, or else 0 · name. Without these fields it stands for any channel. The message
+// itself is never logged. Releases up to 0.8.0 do not write this note, and 0.9.0 not for events.
 const NotePublished = 'n'
 
 // Channel is the channel of a [NotePublished].

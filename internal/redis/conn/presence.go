@@ -192,7 +192,7 @@ func (p *Presence) readAnnounced(b []byte) (int, error) {
 	if p.beforeRead == nil {
 		return p.conn.Read(b)
 	}
-	if secure, ok := p.conn.(*tlsio.Conn); ok { // which may have input that the kernel no longer has
+	if secure, ok := p.conn.(*tlsio.Conn); ok { // which may have buffered input
 		return secure.ReadAfter(p.announceInput, b)
 	}
 	if err := p.announceInput(); err != nil {

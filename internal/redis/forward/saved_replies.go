@@ -20,7 +20,8 @@ const (
 	// It covers the time until the standby notices that an answer is lost.
 	replyMargin = time.Minute
 	// BlockedReplyKeep is the least time for which the reply to a blocking command is kept, unless
-	// its link saves another. It may be the only copy of a job, and its worker waits without a limit.
+	// its link saves another. It may be the only copy of a job, and its worker waits without a
+	// limit.
 	BlockedReplyKeep = 5 * time.Minute
 	// ProgressInterval is how often a blocked request gets a new stamp. If it kept its first stamp,
 	// the expiry of other requests' replies would make its outcome unknown once it had blocked for

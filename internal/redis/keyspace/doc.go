@@ -10,6 +10,6 @@
 // caller: clients, EXEC, scripts and unblocked commands. One table maps commands to events, and a
 // command's writes determine whether its event occurred. Events are published as the messages of
 // a transaction are, once their record is visible. A record that is discarded or has an unknown
-// outcome therefore publishes nothing. While notifications are disabled, the cost is one atomic load
-// per command.
+// outcome therefore publishes nothing. While notifications are disabled, the cost is one atomic
+// load per command.
 package keyspace

@@ -171,9 +171,9 @@ func checkGoldenReport(t *testing.T, text []byte) {
 	}
 }
 
-func TestAgentProtocolVersion1(t *testing.T) {
-	files, _ := filepath.Glob("testdata/agent-v1/*.txt")
-	if len(files) < 4 {
+func TestAgentProtocolVersions(t *testing.T) {
+	files, _ := filepath.Glob("testdata/agent-v?/*.txt")
+	if len(files) < 5 {
 		t.Fatalf("only %d transcripts", len(files))
 	}
 	for _, file := range files {
@@ -181,11 +181,11 @@ func TestAgentProtocolVersion1(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		name := filepath.Base(file)
+		name, version := filepath.Base(file), strings.TrimPrefix(filepath.Dir(file), "testdata/agent-v")
 		bubble.Run(t, "node/"+name, func(t *testing.T) {
 			members := func() map[string]string { return map[string]string{"b": "b:6379"} }
 			c := newAgentNode(t, Options{RedisVersion: "7.0.15", Members: members}).client("app")
-			expect(t, c.pipeline("REPLD.LINKS 1 0.9.0"), ":1")
+			expect(t, c.pipeline("REPLD.LINKS "+version+" test"), ":"+version)
 			p := newTranscriptPlayer(t, c.conn)
 			p.asAgent = true
 			p.play("open 1\n1> u16:2000\n1< length=4")

@@ -31,7 +31,7 @@ func TestAgentOrdersUnreadSubscription(t *testing.T) {
 		subscriber.reply()
 		subscriber.do("UNSUBSCRIBE")
 	}
-	// The order is not kept if this process stalls for maxRelayDelay.
+	// The order is not kept if this process stalls for maxArrivalDelay.
 	if missed > 2 {
 		t.Errorf("%d of 1000 messages have overtaken their subscription", missed)
 	}

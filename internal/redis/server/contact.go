@@ -112,6 +112,9 @@ func (s *Server) endFeedReads(why error) {
 }
 
 func (s *Server) closeSubscribers() {
+	if s.popsInDoubt.any() {
+		return // until the next call
+	}
 	closed := 0
 	for _, session := range s.sessions() {
 		if session.info.Subscribed() && session.end.Record(ending.MessagesLost) {

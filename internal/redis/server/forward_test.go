@@ -164,7 +164,7 @@ func serveLink(t *testing.T, s *Server, c *forward.Channel) {
 func dialDyingActive() (net.Conn, error) {
 	near, far := net.Pipe()
 	go func() {
-		_, _ = far.Write(forward.Identity{}.Append(nil))
+		_, _ = far.Write(forward.Identity{Epoch: 1}.Append(nil))
 		_, _ = io.ReadFull(far, make([]byte, forward.RequestHead+4))
 		_ = far.Close()
 	}()

@@ -47,7 +47,8 @@ func notification(channel, payload string) *pubsub.Message {
 func (s *Server) Applied(frames []*wal.Frame) {
 	s.epochs.record(frames, s.opts.StateVersion())
 	s.tracking.Applied(frames)
-	s.messages.Applied(frames[len(frames)-1].Last()) // second: a poll takes it to cover invalidations
+	// This comes second, because an agent takes its LSN to cover the invalidations.
+	s.messages.Applied(frames[len(frames)-1].Last())
 	if s.feed != nil {
 		s.feed.OnApplied(frames)
 	}

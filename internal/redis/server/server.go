@@ -80,6 +80,7 @@ type Server struct {
 	refusedWrites  writelimit.Tally
 	subscribing    subscribeQueue // connections whose SUBSCRIBE has been read
 	arrivals       arrivals
+	popsInDoubt    popsInDoubt
 	handshaking    subscribeQueue // new connections, whose next command may be one
 	handshakeWaits waitBudget
 	loopWaits      waitBudget

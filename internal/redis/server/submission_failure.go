@@ -54,8 +54,8 @@ func (sub *submission) handleFailure(err error) bool {
 
 // closesIfUnknown reports whether an unknown outcome ends the connection without a reply: for a
 // blocking command (see [blocker.finish]), and for a standby, which asks the next active for the
-// outcome or repeats what had no effect. The messages of such a batch are dropped, which only a failover may hide from the
-// client (R25).
+// outcome or repeats what had no effect. The messages of such a batch are dropped, which only a
+// failover may hide from the client (R25).
 func (sub *submission) closesIfUnknown() bool {
 	s := sub.s
 	hidesLoss := len(s.published.unsent()) > 0 && s.srv.opts.Backend.Active()

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 
 	"repld/internal/redis/commands"
-	"repld/internal/redis/ending"
 	"repld/internal/redis/info"
 	"repld/internal/redis/pubsub"
 )
@@ -41,7 +40,7 @@ func (su *subscriptions) Message(m *pubsub.Message, pattern *string) {
 }
 
 // MessagesLost implements pubsub.Subscriber.
-func (su *subscriptions) MessagesLost() { su.pushes.end.Record(ending.MessagesLost) }
+func (su *subscriptions) MessagesLost() { su.srv.popsInDoubt.closeSubscriber(su.pushes.end) }
 
 // record updates the session's own list, and reports whether c changes it.
 func (su *subscriptions) record(c pubsub.Change) bool {

@@ -21,6 +21,7 @@ var counters = map[string]func(addrs []string) (func(tell func(int64)) error, er
 	"redsync":    lockedCounter,
 	"rueidis":    cachedCounter,
 
+	"rueidis-socket":   cachedSocketCounter,
 	"go-redis-cluster": goRedisClusterCounter,
 	"rueidis-cluster":  rueidisClusterCounter,
 }
