@@ -52,7 +52,7 @@ func TestRefusedHandshake(t *testing.T) {
 			t.Errorf("%s: got %v", x.replies, err)
 		}
 		<-served
-		if sent := strings.Join(got, ""); !strings.HasPrefix(`["AUTH" "app" "pw"]["REPLD.LINKS" "1" "0.9.0"]`, sent) {
+		if sent := strings.Join(got, ""); !strings.HasPrefix(`["AUTH" "app" "pw"]["REPLD.LINKS" "2" "0.9.0"]`, sent) {
 			t.Errorf("the agent has sent %s", sent)
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"repld/internal/base/sockio"
 	"repld/internal/kv/layout"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/backend"
@@ -49,7 +48,6 @@ type agentServer struct {
 	// numbersAll is set once an active has taken a command for a write that is none in this
 	// release.
 	numbersAll atomic.Bool
-	arrivals   arrivals
 	refusals   atomic.Uint64 // see [Session.noteErrorOnAgent]
 }
 
@@ -67,12 +65,6 @@ func NewAgent(o Options, r Remote) (*Server, error) {
 	s, err := newServer(o, a)
 	if err != nil {
 		return nil, err
-	}
-	switch a.arrivals.sockets, err = sockio.NewReadySet(); {
-	case err == nil:
-		context.AfterFunc(s.ctx, a.arrivals.sockets.Close)
-	case !errors.Is(err, errors.ErrUnsupported):
-		return nil, errors.Join(err, s.Close())
 	}
 	s.watchIsolation() // now, so that the first client's PING knows of an outage
 	return s, nil
