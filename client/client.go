@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -18,6 +17,7 @@ import (
 type Client struct {
 	o      Options
 	search *discovery.Search
+	late   error // the cause when Options.Timeout ends a call
 
 	mu struct {
 		sync.Mutex
@@ -31,7 +31,7 @@ func New(o Options) (*Client, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	c := &Client{o: o}
+	c := &Client{o: o, late: fmt.Errorf("client timeout %s", o.Timeout)}
 	c.search = c.newSearch()
 	return c, nil
 }
@@ -65,80 +65,66 @@ func (c *Client) Epoch() int64 { return c.search.Epoch() }
 // write may have been executed by then, it returns ErrUnknown, and the caller can retry with the
 // same id within Options.Retention.
 func (c *Client) Do(ctx context.Context, id string, args ...any) (any, error) {
-	if id == "" || len(args) == 0 {
-		return nil, errors.New("client: Do needs an id and a command")
-	}
-	line := append([]any{"REPLD.ONCE", id, c.o.Retention.Milliseconds()}, args...)
-	return c.callWithRetry(ctx, line, func(attemptOutcome) bool { return true })
+	return c.callOne(ctx, Do(id, args...))
 }
 
 // Write executes a command that must not be executed twice. It retries only if the command was
 // certainly not executed.
 func (c *Client) Write(ctx context.Context, args ...any) (any, error) {
-	return c.callWithRetry(ctx, args, func(o attemptOutcome) bool { return o == refused })
+	return c.callOne(ctx, Write(args...))
 }
 
 // Read executes a command that is read-only, or otherwise safe to execute several times.
 func (c *Client) Read(ctx context.Context, args ...any) (any, error) {
-	return c.callWithRetry(ctx, args, func(attemptOutcome) bool { return true })
+	return c.callOne(ctx, Read(args...))
 }
 
-// callWithRetry retries a command until it gets a final reply, shouldRetry returns false, or the
-// deadline expires.
-func (c *Client) callWithRetry(ctx context.Context, args []any, shouldRetry func(attemptOutcome) bool) (any, error) {
-	if err := checkShareable(args); err != nil {
+func (c *Client) callOne(ctx context.Context, command Command) (any, error) {
+	one, err := c.newCall(command)
+	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, c.o.Timeout, fmt.Errorf("client timeout %s", c.o.Timeout))
-	defer cancel()
-	pause := c.o.MinRetry
-	sent := refused // combined outcome of all attempts so far
-	for {
-		value, retired, err := c.sendOnce(ctx, args)
-		o := classifyAttempt(err)
-		if o == unknown {
-			sent = unknown
+	c.callWithRetry(ctx, []*call{&one})
+	return one.Value, one.Err
+}
+
+// callWithRetry sends commands until each has its result, or the time is over.
+func (c *Client) callWithRetry(ctx context.Context, pending []*call) {
+	whole := limit{ctx, time.Now().Add(c.o.Timeout), c.late}
+	for pause := c.o.MinRetry; len(pending) > 0; pause = min(2*pause, c.o.MaxRetry) {
+		retired := c.sendOnce(whole, pending)
+		again := pending[:0]
+		for _, one := range pending {
+			if one.settle(len(again) > 0) {
+				again = append(again, one)
+			}
 		}
-		if o == answered && sent == unknown && rejectedBeforeIDLookup(err) {
-			return nil, fmt.Errorf("%w: %w", ErrUnknown, callerError(err, o, nil))
+		if pending = again; len(pending) == 0 {
+			return
 		}
-		if o == answered {
-			return value, callerError(err, o, nil)
-		}
-		if errors.Is(err, ErrClosed) || errors.Is(err, errNoAccess) || !shouldRetry(o) {
-			return nil, callerError(err, sent, nil)
-		}
-		select {
-		case <-time.After(pause):
-			pause = min(2*pause, c.o.MaxRetry)
-		case <-retired:
-		case <-ctx.Done():
-		}
-		if ctx.Err() != nil {
-			return nil, callerError(err, sent, context.Cause(ctx))
+		if why := whole.sleep(pause, retired); why != nil {
+			for _, one := range pending {
+				one.giveUp(why)
+			}
+			return
 		}
 	}
 }
 
-// sendOnce sends the command to the active once. retired is closed when the next attempt would go
-// to another node.
-func (c *Client) sendOnce(ctx context.Context, args []any) (value any, retired <-chan struct{}, err error) {
-	t, err := c.findTarget(ctx)
+// sendOnce sends commands to the active once. retired is closed when the next attempt would go to
+// another node.
+func (c *Client) sendOnce(whole limit, calls []*call) (retired <-chan struct{}) {
+	t, err := c.findTarget(whole)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w: %w", errNotSent, err)
+		failAll(calls, fmt.Errorf("%w: %w", errNotSent, err))
+		return nil
 	}
-	p := c.poolOf(t)
-	if p == nil {
-		return nil, t.Current.Done(), fmt.Errorf("%w: %s: %w", errNotSent, t.Addr, errRetired)
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.o.Attempt)
-	defer cancel()
-	defer c.search.Watch(t)()
-	value, err = p.do(ctx, args)
-	if classifyAttempt(err) != answered {
+	if p := c.poolOf(t); p == nil {
+		failAll(calls, fmt.Errorf("%w: %s: %w", errNotSent, t.Addr, errRetired))
+	} else if p.do(whole.within(c.o.Attempt), calls) != answered {
 		c.search.Doubt(t)
 	}
-	return value, t.Current.Done(), err
+	return t.Current.Done()
 }
 
 // poolOf returns the pool of a target, or nil if the target is no longer current.
@@ -149,7 +135,7 @@ func (c *Client) poolOf(t *discovery.Target) *pool {
 		return nil
 	}
 	if c.mu.pool == nil || c.mu.pool.target != t {
-		c.mu.pool = newPool(t, c.o.PoolSize, c.connect)
+		c.mu.pool = newPool(c.search, t, c.o.PoolSize, c.connect)
 	}
 	return c.mu.pool
 }
@@ -178,6 +164,8 @@ func (c *Client) connect(t *discovery.Target) (*conn, error) {
 		return nil, err
 	}
 	conn.usable = c.search.Reached(t, answer.Node)
+	conn.keepOpen = context.AfterFunc(conn.usable, func() { _ = conn.socket.Close() })
+	conn.watcher = c.search.NewWatcher(t)
 	conn.served = sync.OnceFunc(func() { c.search.Served(answer.Epoch) })
 	return conn, nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
@@ -13,7 +14,7 @@ import (
 	"repld/internal/base/discovery"
 )
 
-// conn is one connection, for one command at a time. go-redis only logs in, encodes commands and
+// conn is one connection, for one call at a time. go-redis only logs in, encodes commands and
 // decodes replies. Its own pool would log failures to standard error, would not end a read when a
 // context is canceled, and does not tell whether a command was sent.
 type conn struct {
@@ -21,21 +22,26 @@ type conn struct {
 	redis  *redis.Client
 
 	// Only a connection for commands has the following fields.
-	usable context.Context // ends when the commands on its node should be given up
-	served func()          // tells the search that a command has succeeded
+	usable   context.Context // ends when the commands on its node should be given up
+	keepOpen func() bool     // keeps that from closing the socket
+	watcher  *discovery.Watcher
+	served   func() // tells the search that a command has succeeded
 }
 
 // socket hides the file descriptor from go-redis, which would inspect it and log what it finds.
 type socket struct {
 	net.Conn
 	raw     net.Conn // below TLS
-	written bool     // Write was called for the current command
+	written bool     // Write was called for the current call
 }
 
 func (s *socket) Write(b []byte) (int, error) {
 	s.written = true
 	return s.Conn.Write(b)
 }
+
+// SetDeadline does nothing. go-redis would clear the deadline of the call before each command.
+func (s *socket) SetDeadline(time.Time) error { return nil }
 
 // Close omits the alert of TLS, whose write can block on a silent peer.
 func (s *socket) Close() error { return s.raw.Close() }
@@ -103,26 +109,65 @@ func wrapTLS(ctx context.Context, conn net.Conn, addr string, config *tls.Config
 
 // do sends a command and reads its reply. If ctx ends first, it closes the socket.
 func (c *conn) do(ctx context.Context, args ...any) (any, error) {
-	if ctx.Err() != nil {
-		return nil, fmt.Errorf("%w: %w", errNotSent, context.Cause(ctx))
-	}
+	one := call{args: args}
+	_ = c.exchange(ctx, []*call{&one}) // the command has that error
+	return one.Value, one.Err
+}
+
+// exchange sends commands together, and stores their replies. If ctx ends first, it closes the
+// socket. Unless all replies have arrived, it returns an error, which each command has too.
+func (c *conn) exchange(ctx context.Context, calls []*call) (err error) {
 	c.socket.written = false
-	stop := context.AfterFunc(ctx, func() { _ = c.socket.Close() })
-	value, err := c.redis.Do(context.WithoutCancel(ctx), args...).Result()
+	stop := func() bool { return true }
+	if ctx.Done() != nil {
+		stop = context.AfterFunc(ctx, func() { _ = c.socket.Close() })
+	}
+	if ctx.Err() == nil {
+		err = c.roundTrip(calls)
+	}
 	interrupted := !stop()
 	switch {
-	case err == nil || isReply(err):
-		return value, err
+	case ctx.Err() != nil && !c.socket.written:
+		err = fmt.Errorf("%w: %w", errNotSent, context.Cause(ctx))
+	case err == nil:
+		return nil
 	case !c.socket.written:
-		return nil, fmt.Errorf("%w: %w", errNotEncoded, err)
+		err = fmt.Errorf("%w: %w", errNotEncoded, err)
 	case interrupted:
-		return nil, fmt.Errorf("no reply: %w", context.Cause(ctx))
+		err = fmt.Errorf("no reply: %w", context.Cause(ctx))
 	}
-	return nil, err
+	failAll(calls, err)
+	return err
+}
+
+// roundTrip returns an error that is no reply, if there is one.
+func (c *conn) roundTrip(calls []*call) error {
+	ctx := context.Background()
+	if len(calls) == 1 {
+		calls[0].Value, calls[0].Err = c.redis.Do(ctx, calls[0].args...).Result()
+	} else {
+		pipeline := c.redis.Pipeline()
+		for _, one := range calls {
+			pipeline.Do(ctx, one.args...)
+		}
+		replies, _ := pipeline.Exec(ctx) // each has its own error
+		for i, reply := range replies {
+			calls[i].Value, calls[i].Err = reply.(*redis.Cmd).Result()
+		}
+	}
+	for _, one := range calls {
+		if one.Err != nil && !isReply(one.Err) {
+			return one.Err
+		}
+	}
+	return nil
 }
 
 // Close closes the connection.
 func (c *conn) Close() {
+	if c.keepOpen != nil {
+		c.keepOpen()
+	}
 	_ = c.socket.Close() // go-redis has it only after the first command
 	_ = c.redis.Close()
 }

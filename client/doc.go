@@ -24,6 +24,7 @@
 //     an idempotency key, in the same log record as the write, for Options.Retention. Any later
 //     active answers a retry with the stored result. Do returns ErrUnknown only if the context or
 //     the retention expires first.
+//   - In a [Client.Pipeline], each command has the guarantee of its kind.
 //   - No call changes a connection for another: see [ErrSharedConnection].
 //   - Every call returns when its context is done, or after Options.Timeout.
 //

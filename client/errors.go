@@ -34,7 +34,7 @@ type ServerError struct {
 
 func (e *ServerError) Error() string { return e.Message }
 
-// attemptOutcome is what is known about a command after an attempt.
+// attemptOutcome is what is known about a command after an attempt. A greater one is worse.
 type attemptOutcome uint8
 
 const (

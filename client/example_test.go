@@ -43,3 +43,21 @@ func ExampleClient_Do() {
 		fmt.Println(total)
 	}
 }
+
+// An order is counted and queued, and the length of the queue is read, in one round trip.
+func ExampleClient_Pipeline() {
+	c, err := client.New(client.Options{Addrs: []string{"192.0.2.11:6379", "192.0.2.12:6379"}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+	results, err := c.Pipeline(context.Background(),
+		client.Do("count-1234", "INCR", "orders"),
+		client.Do("queue-1234", "RPUSH", "queue", "order:1234"),
+		client.Read("LLEN", "queue"))
+	if err != nil {
+		log.Print(err) // each result has its own
+		return
+	}
+	fmt.Println(results[2].Value)
+}

@@ -19,7 +19,12 @@ func (c *Client) newSearch() *discovery.Search {
 }
 
 // findTarget waits for a node to send commands to.
-func (c *Client) findTarget(ctx context.Context) (*discovery.Target, error) {
+func (c *Client) findTarget(l limit) (*discovery.Target, error) {
+	if t := c.search.Target(); t != nil {
+		return t, nil
+	}
+	ctx, cancel := l.context()
+	defer cancel()
 	t, err := c.search.Find(ctx)
 	switch {
 	case errors.Is(err, discovery.ErrClosed):

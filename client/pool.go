@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ const (
 // pool holds the connections to one target. When that is no longer current, the commands in flight
 // keep their connections until the search gives them up.
 type pool struct {
+	search *discovery.Search
 	target *discovery.Target
 	// connect returns a connection that has logged in.
 	connect func(*discovery.Target) (*conn, error)
@@ -42,50 +44,88 @@ type idleConn struct {
 	since time.Time
 }
 
-func newPool(t *discovery.Target, size int, connect func(*discovery.Target) (*conn, error)) *pool {
-	p := &pool{target: t, connect: connect, slots: make(chan struct{}, size)}
+func newPool(s *discovery.Search, t *discovery.Target, size int, connect func(*discovery.Target) (*conn, error)) *pool {
+	p := &pool{search: s, target: t, connect: connect, slots: make(chan struct{}, size)}
 	context.AfterFunc(t.Current, p.closeIdle)
 	return p
 }
 
-// do sends a command once. A failure ends no other command.
-func (p *pool) do(ctx context.Context, args []any) (any, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	c, err := p.acquire(ctx)
+// do sends commands once, and returns the worst of their outcomes. A failure ends no other call.
+func (p *pool) do(l limit, calls []*call) attemptOutcome {
+	c, err := p.acquire(l)
+	if err == nil {
+		err = p.checkUsable(c, l)
+	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", errNotSent, p.target.Addr, err)
+		failAll(calls, fmt.Errorf("%w: %s: %w", errNotSent, p.target.Addr, err))
+		return refused
 	}
-	if p.target.Current.Err() != nil { // a higher epoch may have been seen during the wait
-		p.discard(c)
-		return nil, fmt.Errorf("%w: %s: %w", errNotSent, p.target.Addr, errRetired)
-	}
-	defer context.AfterFunc(c.usable, func() { cancel(context.Cause(c.usable)) })()
-	value, err := c.do(ctx, args...)
-	if err == nil || errors.Is(err, ErrNil) {
-		c.served()
-	}
-	switch outcome := classifyAttempt(err); {
-	case outcome == unknown && !isReply(err):
+	_ = c.socket.raw.SetDeadline(l.deadline) // fails only if closed, and then so do the commands
+	c.watcher.Begin()
+	err = c.exchange(l.ctx, calls)
+	c.watcher.End()
+	if err != nil && classifyAttempt(err) == unknown {
+		if why := cmp.Or(context.Cause(c.usable), l.err()); why != nil {
+			failAll(calls, fmt.Errorf("no reply: %w", why))
+		}
 		// If the machine is silent, each idle connection would cost another call its outcome.
 		p.closeIdle()
+	}
+	worst := answered
+	for _, one := range calls {
+		if one.Err == nil || errors.Is(one.Err, ErrNil) {
+			c.served()
+		}
+		worst = max(worst, classifyAttempt(one.Err))
+	}
+	switch {
+	case err != nil, worst == unknown, l.ctx.Err() != nil:
 		p.discard(c)
-	case outcome == unknown, ctx.Err() != nil, errors.Is(err, errNotEncoded):
-		p.discard(c)
-	case outcome == refused:
+	case worst == refused:
 		// The node closes this connection at a later write, whose outcome would then be unknown.
 		c.Close()
 		time.AfterFunc(redialPause, p.freeSlot)
 	default:
 		p.release(c)
 	}
-	return value, err
+	return worst
+}
+
+// checkUsable gives up c if a write on it would have an unknown outcome, or go to a former active.
+// A higher epoch may have been seen during the wait for it.
+func (p *pool) checkUsable(c *conn, l limit) error {
+	if p.target.Current.Err() != nil || c.usable.Err() != nil {
+		p.discard(c)
+		return errRetired
+	}
+	err := l.err()
+	if err != nil {
+		p.release(c)
+	}
+	return err
 }
 
 var errRetired = errors.New("the node no longer leads to the active")
 
 // acquire takes a slot, and returns a connection for it.
-func (p *pool) acquire(ctx context.Context) (*conn, error) {
+func (p *pool) acquire(l limit) (*conn, error) {
+	hasSlot := false
+	select {
+	case p.slots <- struct{}{}:
+		if c := p.takeIdle(); c != nil {
+			return c, nil
+		}
+		hasSlot = true
+	default:
+	}
+	ctx, cancel := l.context()
+	defer cancel()
+	watcher := p.search.NewWatcher(p.target)
+	watcher.Begin()
+	defer watcher.End()
+	if hasSlot {
+		return p.awaitDial(ctx)
+	}
 	select {
 	case p.slots <- struct{}{}:
 	case <-p.target.Current.Done():
@@ -96,6 +136,11 @@ func (p *pool) acquire(ctx context.Context) (*conn, error) {
 	if c := p.takeIdle(); c != nil {
 		return c, nil
 	}
+	return p.awaitDial(ctx)
+}
+
+// awaitDial opens a connection for a slot that the caller has taken.
+func (p *pool) awaitDial(ctx context.Context) (*conn, error) {
 	type result struct {
 		c   *conn
 		err error

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 )
 
@@ -24,17 +23,22 @@ const (
 
 // DoReceipt is like Do, but also returns the write's receipt.
 func (c *Client) DoReceipt(ctx context.Context, id string, args ...any) (any, Receipt, error) {
-	if id == "" || len(args) == 0 {
-		return nil, "", errors.New("client: DoReceipt needs an id and a command")
-	}
-	line := append([]any{"REPLD.RECEIPT", "REPLD.ONCE", id, c.o.Retention.Milliseconds()}, args...)
-	return splitReceipt(c.callWithRetry(ctx, line, func(attemptOutcome) bool { return true }))
+	return c.callForReceipt(ctx, Do(id, args...))
 }
 
 // WriteReceipt is like Write, but also returns the write's receipt.
 func (c *Client) WriteReceipt(ctx context.Context, args ...any) (any, Receipt, error) {
-	line := append([]any{"REPLD.RECEIPT"}, args...)
-	return splitReceipt(c.callWithRetry(ctx, line, func(o attemptOutcome) bool { return o == refused }))
+	return c.callForReceipt(ctx, Write(args...))
+}
+
+func (c *Client) callForReceipt(ctx context.Context, command Command) (any, Receipt, error) {
+	one, err := c.newCall(command)
+	if err != nil {
+		return nil, "", err
+	}
+	one.args = append([]any{"REPLD.RECEIPT"}, one.args...)
+	c.callWithRetry(ctx, []*call{&one})
+	return splitReceipt(one.Value, one.Err)
 }
 
 func splitReceipt(value any, err error) (any, Receipt, error) {

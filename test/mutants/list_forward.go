@@ -209,7 +209,7 @@ var forwardMutants = []Mutant{
 	{Name: "cut-off-node-keeps-subscribers", Rule: "R14", Critical: true, File: "internal/redis/server/contact.go",
 		Find:    "s.closeSubscribers()",
 		Replace: "", Layers: layers(nodeTests.only("TestIsolatedNodeNotifiesClients"))},
-	{Name: "client-forgets-the-unknown-try", Rule: "R13", Critical: true, File: "client/client.go",
-		Find:    "sent == unknown && rejectedBeforeIDLookup(err)",
+	{Name: "client-forgets-the-unknown-try", Rule: "R13", Critical: true, File: "client/call.go",
+		Find:    "c.sent == unknown && rejectedBeforeIDLookup(c.Err)",
 		Replace: "false", Layers: layers(clientTests.only("TestDoStaysUnknownAfterRejection"))},
 }

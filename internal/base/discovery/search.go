@@ -127,6 +127,16 @@ func (s *Search) Epoch() int64 {
 	return s.highest
 }
 
+// Target returns what [Search.Find] would, or nil if that would wait or fail.
+func (s *Search) Target() *Target {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ctx.Err() != nil {
+		return nil
+	}
+	return s.target
+}
+
 // Find returns the target, and waits if there is none. It fails when ctx is done, or when a node
 // has returned a [RejectedError] and none answers. The error then joins one for each address.
 func (s *Search) Find(ctx context.Context) (*Target, error) {
@@ -160,20 +170,36 @@ func (s *Search) Find(ctx context.Context) (*Target, error) {
 	}
 }
 
-// Watch announces a request to t. If it is slow, the search runs until done is called, so that it
-// can give it up; see [Search.Reached].
-func (s *Search) Watch(t *Target) (done func()) {
-	count := func(n int) {
+// Watcher announces requests to one target, one at a time. While a request is slow, the search
+// runs, so that it can give it up; see [Search.Reached].
+type Watcher struct {
+	count func(n int)
+	slow  *time.Timer // nil before the first request
+}
+
+// NewWatcher returns a Watcher for t.
+func (s *Search) NewWatcher(t *Target) *Watcher {
+	return &Watcher{count: func(n int) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		t.node.watchers += n
 		s.stepLocked()
+	}}
+}
+
+// Begin is called before a request.
+func (w *Watcher) Begin() {
+	if w.slow == nil {
+		w.slow = time.AfterFunc(slowRequest, func() { w.count(1) })
+	} else {
+		w.slow.Reset(slowRequest)
 	}
-	slow := time.AfterFunc(slowRequest, func() { count(1) })
-	return func() {
-		if !slow.Stop() {
-			count(-1)
-		}
+}
+
+// End is called after it.
+func (w *Watcher) End() {
+	if !w.slow.Stop() {
+		w.count(-1)
 	}
 }
 

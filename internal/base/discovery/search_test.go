@@ -169,7 +169,7 @@ func TestReplacedActiveIsGivenUp(t *testing.T) {
 		for after := time.Duration(0); after < 2*time.Second; after += 70 * time.Millisecond {
 			simulate(t, "a b", "", map[string]peer{"a": active(1), "b": standby(1)}, func(w *world) {
 				target := w.expect("a", time.Second)
-				defer w.Watch(target)()
+				defer watch(w.Search, target)()
 				usable := w.Reached(target, "")
 				w.set("a", former)
 				time.Sleep(after)
@@ -187,7 +187,7 @@ func TestReplacedActiveIsGivenUp(t *testing.T) {
 func TestFormerActiveThatForwardsKeepsItsRequests(t *testing.T) {
 	simulate(t, "a b", "", map[string]peer{"a": active(1), "b": standby(1)}, func(w *world) {
 		target := w.expect("a", time.Second)
-		defer w.Watch(target)()
+		defer watch(w.Search, target)()
 		usable := w.Reached(target, "")
 		slow := forwarding(2)
 		slow.delay = 300 * time.Millisecond
@@ -204,7 +204,7 @@ func TestFormerActiveThatForwardsKeepsItsRequests(t *testing.T) {
 func TestSilentActiveKeepsItsRequests(t *testing.T) {
 	simulate(t, "a b", "", map[string]peer{"a": active(1), "b": forwarding(1)}, func(w *world) {
 		target := w.expect("a", time.Second)
-		defer w.Watch(target)()
+		defer watch(w.Search, target)()
 		usable := w.Reached(target, "")
 		w.set("a", poweredOff)
 		if endsWithin(usable, time.Minute) {
@@ -222,7 +222,7 @@ func TestSilentStandbyIsGivenUpForAnother(t *testing.T) {
 	for _, other := range []peer{forwarding(1), standby(1)} {
 		simulate(t, "a b", "", map[string]peer{"a": forwarding(1), "b": other}, func(w *world) {
 			target := w.expect("a", time.Second)
-			defer w.Watch(target)()
+			defer watch(w.Search, target)()
 			usable := w.Reached(target, "")
 			w.set("a", poweredOff)
 			if got := endsWithin(usable, 1300*time.Millisecond); got != other.Forwards {
@@ -238,7 +238,7 @@ func TestUnreachableStandbyIsGivenUp(t *testing.T) {
 	for err, want := range map[error]bool{noRoute: true, errors.New("too many clients"): false} {
 		simulate(t, "a b", "", map[string]peer{"a": forwarding(1), "b": forwarding(1)}, func(w *world) {
 			target := w.expect("a", time.Second)
-			defer w.Watch(target)()
+			defer watch(w.Search, target)()
 			usable := w.Reached(target, "")
 			w.set("a", peer{err: err})
 			if endsWithin(usable, time.Second) || endsWithin(usable, 300*time.Millisecond) != want {
@@ -264,7 +264,7 @@ func TestStandbyBlocksOnlyWhileItReportsHigherEpoch(t *testing.T) {
 func TestCost(t *testing.T) {
 	simulate(t, "a b", "", map[string]peer{"a": active(1), "b": standby(1)}, func(w *world) {
 		for range 1000 {
-			done := w.Watch(w.expect("a", time.Second))
+			done := watch(w.Search, w.expect("a", time.Second))
 			time.Sleep(slowRequest / 2)
 			done()
 		}
@@ -273,7 +273,7 @@ func TestCost(t *testing.T) {
 			w.t.Errorf("prompt requests, then none: %+v", got)
 		}
 		target := w.expect("a", 0)
-		done := w.Watch(target)
+		done := watch(w.Search, target)
 		time.Sleep(10 * time.Second)
 		done()
 		time.Sleep(time.Hour)
@@ -283,7 +283,8 @@ func TestCost(t *testing.T) {
 	})
 	peers := map[string]peer{"a": killed, "b": standby(1), "c": poweredOff, "d": rejecting}
 	simulate(t, "a b c d", "", peers, func(w *world) {
-		_, _ = w.findWithin(time.Minute - linger)
+		// The search ends just before a minute, at which the next dial would be due.
+		_, _ = w.findWithin(time.Minute - linger - time.Millisecond)
 		time.Sleep(time.Hour)
 		if got := w.spent(); got.dials > 200 || got.questions > 800 || got.open != 0 {
 			w.t.Errorf("a minute without an active: %+v", got)
@@ -316,7 +317,7 @@ func TestAddressesFromSentinelsAreForgotten(t *testing.T) {
 		w.set("s", naming("b"))
 		w.Doubt(target)
 		time.Sleep(time.Second)
-		defer w.Watch(w.expect("b", 0))()
+		defer watch(w.Search, w.expect("b", 0))()
 		time.Sleep(keepUnused)
 		before := w.spent().dials
 		time.Sleep(time.Minute)
@@ -324,4 +325,11 @@ func TestAddressesFromSentinelsAreForgotten(t *testing.T) {
 			w.t.Errorf("%d more dials", got)
 		}
 	})
+}
+
+// watch announces a request to t until done is called.
+func watch(s *Search, t *Target) (done func()) {
+	w := s.NewWatcher(t)
+	w.Begin()
+	return w.End
 }
