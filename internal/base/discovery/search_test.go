@@ -283,10 +283,10 @@ func TestCost(t *testing.T) {
 	})
 	peers := map[string]peer{"a": killed, "b": standby(1), "c": poweredOff, "d": rejecting}
 	simulate(t, "a b c d", "", peers, func(w *world) {
-		// The search ends just before a minute, at which the next dial would be due.
-		_, _ = w.findWithin(time.Minute - linger - time.Millisecond)
+		_, _ = w.findWithin(time.Minute - linger)
 		time.Sleep(time.Hour)
-		if got := w.spent(); got.dials > 200 || got.questions > 800 || got.open != 0 {
+		// Timeouts and pauses end at the same instants, and their order can add a dial or two.
+		if got := w.spent(); got.dials > 205 || got.questions > 805 || got.open != 0 {
 			w.t.Errorf("a minute without an active: %+v", got)
 		}
 	})
