@@ -123,6 +123,9 @@ func (h *Hub) Unsubscribe(l Subscriber, kind Kind, name string) {
 }
 
 func (h *Hub) unsubscribeLocked(l Subscriber, t Topic) {
+	if !h.mu.topics[t.Kind].Get(t.Name).here()[l] {
+		return // it was dropped, and the next active may not even know its kind
+	}
 	h.updateLocked(t, func(s *subscribers) { s.local.Delete(l) })
 	h.mu.changes.add(t)
 }

@@ -179,8 +179,10 @@ func TestAgentLinksCountAsClients(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		n := newAgentNode(t, Options{MaxClients: 4})
 		one, other := n.stream("app"), n.stream("app")
+		one.link() // in the place of its stream
 		first := one.link()
-		expectStarts(t, append(first.do("PING"), other.link().do("PING")...), "+PONG", "+PONG")
+		expectStarts(t, append(first.do("PING"), one.link().do("PING")...), "+PONG", "+PONG")
+		expectStarts(t, other.link().do("PING"), "+PONG") // likewise
 		if _, err := forward.Open(t.Context(), one); !errors.Is(err, forward.LinkRefusal(errTooManyLinks)) {
 			t.Errorf("a further link: %v", err)
 		}
@@ -195,7 +197,7 @@ func TestAgentLinksCountAsClients(t *testing.T) {
 func TestBlockedWorkersLeaveLinkForProducers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const links = 4
-		_, connect := newTestAgent(t, newAgentNode(t, Options{MaxClients: 1 + links}).stream("app"))
+		_, connect := newTestAgent(t, newAgentNode(t, Options{MaxClients: links}).stream("app"))
 		producer, replies := connect(), make(chan string)
 		for range 2 * links {
 			worker := connect()
@@ -303,6 +305,12 @@ func TestAgentDisconnectsSubscribersWithoutLinks(t *testing.T) {
 		c.send("SUBSCRIBE news\r\n")
 		if _, err := c.r.ReadString(0); isTimeout(err) {
 			t.Error("the subscriber is still connected")
+		}
+		began := time.Now()
+		expect(t, connect().pipeline("SUBSCRIBE news", "CLIENT TRACKING ON"), "-"+errTooManyLinks, "-"+errTooManyLinks)
+		expect(t, connect().pipeline("WATCH n", "MULTI", "INCR n", "EXEC")[3:], "[:1]")
+		if took := time.Since(began); took > 100*time.Millisecond {
+			t.Errorf("the commands after it took %s", took)
 		}
 	})
 }

@@ -91,6 +91,9 @@ func cmdSubscribe(c *call) error {
 	if o := &c.s.order; o.arriving == nil && !c.InExec {
 		o.arriving = c.s.srv.arrivals.watch(c.s)
 	}
+	if refusal := c.s.srv.relay.Refusal(); refusal != nil {
+		return c.Fail(refusal.Error())
+	}
 	if err := c.askIfSubscriptionAllowed(); err != nil {
 		return err
 	}

@@ -44,6 +44,9 @@ func (c *call) enableThroughRelay(m tracking.Mode) error {
 	if t.subscriber != nil {
 		s.end.Record(ending.StateUnknown)
 	}
+	if refusal := s.srv.relay.Refusal(); refusal != nil {
+		return c.Fail(refusal.Error())
+	}
 	return c.Fail(s.srv.agent.unsentError(s.end.Reason()).Error())
 }
 
