@@ -45,7 +45,7 @@ func decideTail(t tailEvidence) tailVerdict {
 		return tailVerdict{Action: actionRefuse, Proof: fmt.Sprintf("a valid frame of LSN %d to %d follows in %s at offset %d, so this is not a torn write",
 			t.Later.First, t.Later.Last, t.Later.File, t.Later.Offset)}
 	}
-	// Release 0.9.0 truncates a log without updating the marker, so its clean shutdown counts more.
+	// A log that was closed cleanly at this position has lost nothing, whatever files it once had.
 	if t.Lost != "" && (t.Mark == nil || *t.Mark != t.Good) {
 		return tailVerdict{Action: actionRefuse, Proof: fmt.Sprintf("the log continued in %s, which is missing or empty: "+
 			"put it back, or, to give up its writes, move away the file %s beside it", t.Lost, newestFile)}

@@ -256,5 +256,9 @@ func (l *Log) markClean() error {
 	if err := l.app.file.Sync(); err != nil {
 		return fmt.Errorf("sync segment %s: %w", l.app.seg.path, err)
 	}
-	return l.dir.writeMarker(cleanFile, cleanMarker{End: l.mu.end, Seq: l.app.seg.seq})
+	if err := l.dir.writeMarker(cleanFile, cleanMarker{End: l.mu.end, Seq: l.app.seg.seq}); err != nil {
+		return err
+	}
+	// The clean marker proves more. Release 0.9.0 would leave this one as it is when it truncates.
+	return l.dir.removeMarker(newestFile)
 }

@@ -63,7 +63,7 @@ func findLostSegment(fs vfs.FS, dir string, last uint64) (string, error) {
 }
 
 // markRecovered brings the marker up to date. A full disk must not keep the log from opening, so a
-// failure is only logged: the marker then names an earlier segment, or the log was closed cleanly.
+// failure is only logged: the marker is then missing, or names an earlier segment.
 func (r *recoverer) markRecovered() {
 	last := r.segs[len(r.segs)-1].seq
 	seq, err := readNewest(r.o.FS, r.o.Dir)
