@@ -46,7 +46,7 @@ func TestNoCommandShowsPastValuesWithoutTheRight(t *testing.T) {
 		a, operator := startWithPastValues(t, false)
 		arguments := []string{
 			"", "1", "*", "k", "taken", "repld:log", "STREAMS repld:log 1", "STREAMS repld:log@*:* 0",
-			"repld:log - +", "- +", "id 600000 GETDEL k",
+			"repld:log - +", "- +", "id 600000 GETDEL k", "id 600000 GETDEL taken",
 		}
 		names := strings.Fields(operator.do("COMMAND LIST"))
 		if len(names) < 300 || !strings.Contains(operator.do("XREAD STREAMS repld:log 1"), pastValue) {
@@ -86,5 +86,20 @@ func TestHistoryNeedsItsOwnRight(t *testing.T) {
 				t.Errorf("after %s: %.100s", step.rules, got)
 			}
 		}
+	})
+}
+
+// R43: the reply follows its user to another node, and no other user executes the command again.
+func TestSavedReplyIsOnlyForItsUser(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const once = "REPLD.ONCE id 600000 INCR n"
+		c := startThreeNodes(t, withOldFile)
+		c.nodes["b"].login("app", "old").expect(once, ":1")
+		for _, m := range c.nodes {
+			m.login("gone", "old").expect(once, "-ERR this id belongs to another user")
+			m.connect().expect(once, "-ERR this id belongs to another user")
+			m.login("app", "old").expect(once, ":1")
+		}
+		c.nodes["a"].connect().expect("INCR n", ":2")
 	})
 }

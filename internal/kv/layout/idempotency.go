@@ -11,8 +11,10 @@ import (
 type Result struct {
 	ExpireAt int64  // when it may be dropped, in Unix milliseconds; never 0
 	Hash     uint64 // hash of the command, to detect reuse of the ID for another command
-	Request  uint64 // number of the forwarded request, or 0; needs state version 6
-	Reply    []byte
+	// Request says whose reply it is: the number of a forwarded request or, under the ID of a
+	// client, a hash of the user's name. Unless it is 0, it needs state version 6.
+	Request uint64
+	Reply   []byte
 }
 
 const (
