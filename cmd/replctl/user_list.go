@@ -14,6 +14,7 @@ import (
 
 	"repld/internal/base/plural"
 	"repld/internal/base/textfile"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/escape"
 	"repld/internal/redis/acl"
@@ -78,7 +79,9 @@ func listUsers(ctx context.Context, groups []admin.Group) (l userListing, failur
 		}
 		l.InFile = append(l.InFile, list.InFile...)
 		for _, u := range list.Users {
-			l.add(describeUser(u), group)
+			if u.Name != layout.OverridesUser { // an active of release 0.9.0 takes it for a user
+				l.add(describeUser(u), group)
+			}
 		}
 	}
 	slices.SortStableFunc(l.Users, func(x, y listedUser) int { return strings.Compare(x.Name, y.Name) })
@@ -235,7 +238,7 @@ func readUserFile(path string) (changes []admin.UserChange, err error) {
 			return nil, usageError("%s: line %d: expected: user NAME RULE...", path, i+1)
 		case slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Name == words[1] }):
 			return nil, usageError("%s: line %d: user %s is defined twice", path, i+1, words[1])
-		case words[1] != "default":
+		case words[1] != "default" && words[1] != layout.OverridesUser: // release 0.9.0 exports that row
 			if err := acl.CheckRules(words[2:]); err != nil {
 				return nil, usageError("%s: line %d: %v", path, i+1, err)
 			}

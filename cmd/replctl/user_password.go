@@ -186,17 +186,21 @@ func (a *app) finishRotation(ctx context.Context, r rotation) error {
 
 func (a *app) beginRotation(ctx context.Context, r rotation) error {
 	change, err := r.Begin(ctx, func() {
-		a.warn(r.User + " is now a replicated user. A new or restored node accepts the old password " +
-			"if its users.acl still has the line, as from your configuration management")
+		fmt.Fprintln(a.err, r.User, "is now a replicated user, and no longer in the nodes' ACL files")
 	})
 	if err == nil {
 		err = a.changeUsers(ctx, r.Groups, "added the password to", change)
 	}
-	if err == nil {
-		fmt.Fprintf(a.err, "reconnect the clients of %s with the password in %s, "+
-			"then repeat this command with --finish\n", r.User, r.file)
+	if err != nil {
+		return err
 	}
-	return err
+	if nodes := r.RemoveOverriddenLines(ctx); len(nodes) > 0 {
+		a.warn(fmt.Sprintf("client.acl_file on %s still has a line for %s. It has no effect, but would "+
+			"after a downgrade to 0.9.0: remove it, and reload", strings.Join(nodes, ", "), r.User))
+	}
+	fmt.Fprintf(a.err, "reconnect the clients of %s with the password in %s, "+
+		"then repeat this command with --finish\n", r.User, r.file)
+	return nil
 }
 
 func registerPasswordFile(cmd *cobra.Command, path *string) {

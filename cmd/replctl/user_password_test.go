@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -38,6 +39,41 @@ func TestRotateRefusesTheFolderOfAnotherCluster(t *testing.T) {
 	r.dir = initFolder(t, "shop")
 	if err := checkFolder(t.Context(), r.dir, r.Groups); err != nil {
 		t.Error(err)
+	}
+}
+
+// Release 0.9.0 would obey the line that replctl user adopt has left.
+func TestRotateRemovesOrNamesOverriddenLines(t *testing.T) {
+	t.Parallel()
+	api := admin.NewServer(admin.Options{Active: func() bool { return true }})
+	admin.ChangeUsers.Handle(api, func(context.Context, admin.ChangeUsersRequest, func(admin.Event),
+	) (admin.ChangeUsersResult, error) {
+		app := []string{"app"}
+		nodes := []admin.NodeUsers{{Node: "a", Overridden: app}, {Node: "b", Overridden: app}, {Node: "c"}}
+		return admin.ChangeUsersResult{Nodes: nodes}, nil
+	})
+	var removed []string
+	admin.FileUser.Handle(api, func(_ context.Context, req admin.FileUserRequest, _ func(admin.Event),
+	) (none admin.FileUserResult, _ error) {
+		if req.Node == "b" {
+			return none, errors.New("read-only")
+		}
+		removed = append(removed, req.Node)
+		return none, nil
+	})
+	for _, c := range []struct {
+		partial bool
+		removed []string
+		warning string
+	}{{true, nil, "on a, b still has"}, {false, []string{"a"}, "on b still has"}} {
+		var r rotation
+		r.User, r.Partial = "app", c.partial
+		r.Groups = []admin.Group{{Client: admin.NewClientOver("a", handlerTransport{api})}}
+		var out strings.Builder
+		err := newApp(ioStreams{out: io.Discard, err: &out}).beginRotation(t.Context(), r)
+		if err != nil || !slices.Equal(removed, c.removed) || !strings.Contains(out.String(), c.warning) {
+			t.Errorf("%+v: removed on %q, %v, %s", c, removed, err, &out)
+		}
 	}
 }
 

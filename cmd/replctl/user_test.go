@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"repld/internal/operate/admin"
 )
 
 func TestPermissionRules(t *testing.T) {
@@ -34,5 +37,25 @@ func TestReadUserFile(t *testing.T) {
 		if (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "sekrit")) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
+	}
+}
+
+// An active of release 0.9.0 lists that row, and would let --prune delete it.
+func TestOverridesRowIsNoUser(t *testing.T) {
+	api := admin.NewServer(admin.Options{Active: func() bool { return true }})
+	admin.ListUsers.Handle(api, func(context.Context, admin.None, func(admin.Event)) (admin.UsersResult, error) {
+		return admin.UsersResult{Users: []admin.User{{Name: "repld:overrides", Rules: "off ~app"}}}, nil
+	})
+	path := filepath.Join(t.TempDir(), "users")
+	if err := os.WriteFile(path, []byte("user app on\nuser repld:overrides off ~app\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	changes, err := readUserFile(path)
+	if err == nil {
+		groups := []admin.Group{{Client: admin.NewClientOver("a", handlerTransport{api})}}
+		changes, err = withOthersDeleted(t.Context(), groups, changes)
+	}
+	if err != nil || len(changes) != 1 || changes[0].Name != "app" {
+		t.Errorf("%+v, %v", changes, err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"repld/failover"
 	"repld/internal/group"
+	"repld/internal/restore/copies"
 	"repld/internal/restore/sealing"
 	"repld/internal/sharding"
 	"repld/replicate"
@@ -29,8 +30,8 @@ func (m *member) inheritArchive() {
 	}
 }
 
-// restoreTasks returns the task that closes the group for a restore.
-func (m *member) restoreTasks(of HostedGroup) []group.Task {
+// restoreTasks returns the task that closes the group for a restore. users is nil on a witness.
+func (m *member) restoreTasks(of HostedGroup, users copies.UserRowsReader) []group.Task {
 	if m.o.Restores == nil {
 		return nil
 	}
@@ -38,6 +39,7 @@ func (m *member) restoreTasks(of HostedGroup) []group.Task {
 		<-m.ready
 		return m.o.Restores.Watch(ctx, sealing.OpenGroup{
 			Status: of.Status, API: of.adminAPI(), Members: m.members.Get, Refused: m.hasRefusal,
+			UserRows: users,
 			CheckReleases: func() error {
 				names, _ := m.mesh.Names()
 				return checkReleases(m.mesh, names...)

@@ -43,7 +43,8 @@ func (n *Node) fileUser(ctx context.Context, req admin.FileUserRequest, _ func(a
 	if err != nil {
 		return r, err
 	}
-	if replicated.Rules(req.Name) != r.Rules {
+	_, inForce := n.server.FileUsers()[req.Name]
+	if inForce && replicated.Rules(req.Name) != r.Rules { // its clients would be locked out
 		return r, admin.RefusedErrorf("no replicated user equals %s of client.acl_file", req.Name)
 	}
 	if err := n.o.ACLFile.RemoveUser(req.Name, r.Rules); err != nil {

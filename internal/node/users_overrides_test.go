@@ -102,3 +102,29 @@ func TestRollbackKeepsRevocations(t *testing.T) {
 		}
 	})
 }
+
+// R43: the standby's file belongs to another cluster, until that takes the source's place.
+func TestShippingStandbyKeepsItsOwnUsers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, dir := newArchivingCluster(t, withOldFile)
+		a := c.nodes["a"]
+		revokeOldFile(t, a)
+		a.mustSet("k")
+		a.backup(t)
+		dr := newShippingCluster(t, dir, func(o *Options) {
+			withUsers("z", o)
+			o.Client.ACL, _ = server.ParseACL("user app on >own " + allRights)
+		})
+		for range 2 { // the second start finds the source's rows
+			dr.start()
+			time.Sleep(3 * time.Second)
+			dr.nodes["z"].expectLogins(map[string]string{"app own": "+OK"})
+			dr.stop("z")
+		}
+		dr.start()
+		z := dr.nodes["z"]
+		_, err := z.promote(admin.PromoteRequest{AllowDataLoss: true})
+		requireNoError(t, err)
+		z.expectLogins(map[string]string{"app own": "-WRONGPASS", "app old": "-WRONGPASS", "app new": "+OK"})
+	})
+}

@@ -385,7 +385,7 @@ func (w *Witness) tasks() []group.Task {
 	if w.raft != nil {
 		tasks = append(tasks, group.Task{Name: "token store", Run: w.raft.Run})
 	}
-	return slices.Concat(tasks, w.o.placementTasks(w.members, w.alarms), w.restoreTasks(w))
+	return slices.Concat(tasks, w.o.placementTasks(w.members, w.alarms), w.restoreTasks(w, nil))
 }
 
 // Run serves until ctx ends or the disk fails. It returns nil after a requested stop.

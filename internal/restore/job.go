@@ -179,7 +179,7 @@ func (j *job) completeRecord(ctx context.Context, dir string, built builder.Resu
 		req.ToLSN = built.Position.LSN
 	}
 	j.record.RecoveryPoint = built.RecoveryPoint
-	j.record.Content = rules.Content{NoKeys: built.Keys == 0, Users: built.Users}
+	j.record.Content = rules.Content{NoKeys: built.Keys == 0, Users: built.Users, UserRows: built.UserRows}
 	log, err := j.dirs.ReadLog(dir, nil)
 	if err != nil {
 		return err

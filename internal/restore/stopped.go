@@ -9,8 +9,10 @@ import (
 
 	"repld/internal/base/platform"
 	"repld/internal/group/restore/rules"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/aclfile"
 	"repld/internal/operate/admin"
+	"repld/internal/redis/acl"
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
 )
@@ -155,12 +157,18 @@ func (r *stoppedRun) build(ctx context.Context, g *stoppedGroup) error {
 func (r *stoppedRun) describe(g *stoppedGroup) error {
 	req := g.record.Request
 	// Opening the group, or the check of the local copy, reports damage.
-	local, _ := g.dirs.Describe(g.dirs.Data, copies.Scan{Query: copies.QueryFor(*req)})
-	undone := rules.Append(req.Archived, local.Undone)
-	kept := rules.KeepUsers(*req, req.Archived)
-	if slices.Contains(req.Source, local.History) {
-		kept = rules.KeepUsers(*req, undone)
+	query := copies.QueryFor(*req)
+	query.Skip = g.result.Position.LSN
+	local, _ := g.dirs.DescribeClosed(g.dirs.Data, copies.Scan{Query: query})
+	facts := rules.Facts{
+		RestoreRequest: *req, Group: g.config.Group, Content: g.record.Content, End: g.result.Position,
+		Machines: []rules.Machine{{Node: g.config.Node, Answer: rules.Answer{Copies: []rules.Copy{local}}}},
 	}
+	undone := facts.Undone()
+	if replaced, _ := facts.ReplacedLog(); replaced == "" { // the local copy is of another history
+		undone = rules.Append(undone, local.Undone)
+	}
+	kept := facts.KeptUsers().Changes
 	path := ACLFileOf(r.Process, g.config)
 	file, err := copies.ReadACLFile(path)
 	if err != nil {
@@ -172,17 +180,24 @@ func (r *stoppedRun) describe(g *stoppedGroup) error {
 		Settings: undone.Settings, StateVersion: undone.StateVersion,
 	}
 	g.result.Branch = b
+	if g.isOwn() {
+		if err := facts.CheckKeptUsers(file); err != nil {
+			return err
+		}
+	}
 	if r.scope == WholeCluster {
-		if b.Logins.Archived, err = g.record.Content.With(kept).Hidden(g.config.Node, file, nil); err != nil {
+		content := g.record.Content.With(kept)
+		if b.Logins.Archived, err = content.Hidden(g.config.Node, file, nil); err != nil {
 			return err
 		}
 		r.hidden[path] = union(r.hidden[path], b.Logins.Archived)
-		err = r.listUsers(cmp.Or(path, g.config.Client.ACLFile), b.Logins)
+		err = r.listUsers(cmp.Or(path, g.config.Client.ACLFile), b.Logins, content)
 	}
 	return cmp.Or(err, g.record.Content.CheckServed(undone))
 }
 
-func (r *stoppedRun) listUsers(path string, logins admin.LoginChanges) error {
+// listUsers says where the logins come from once the group has the given content.
+func (r *stoppedRun) listUsers(path string, logins admin.LoginChanges, content rules.Content) error {
 	file, err := aclfile.Read(path)
 	if err != nil {
 		return err
@@ -190,7 +205,12 @@ func (r *stoppedRun) listUsers(path string, logins admin.LoginChanges) error {
 	out := &r.out
 	out.ArchivedUsers = union(out.ArchivedUsers, logins.Archived)
 	archived := func(name string) bool { return slices.Contains(out.ArchivedUsers, name) }
-	out.FileUsers = slices.DeleteFunc(union(out.FileUsers, file.Users()), archived)
+	overrides := layout.ParseOverrides(content.UserRows[layout.OverridesUser])
+	inForce := slices.DeleteFunc(file.Users(), func(name string) bool {
+		_, overridden := overrides[name]
+		return overridden && !acl.IsOperator(name, slices.Contains(file.Users(), "default"))
+	})
+	out.FileUsers = slices.DeleteFunc(union(out.FileUsers, inForce), archived)
 	remains := func(name string) bool { return !slices.Contains(logins.Ended, name) }
 	out.DisabledUsers = union(out.DisabledUsers, slices.DeleteFunc(file.Disabled(), remains))
 	return nil

@@ -1,11 +1,17 @@
 package restore
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/group/restore/rules"
+	"repld/internal/kv/layout"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 )
 
@@ -29,5 +35,16 @@ func TestUsersOfAnotherClusterNeedConsent(t *testing.T) {
 		} else if tc.refused && !strings.Contains(err.Error(), "stop all nodes of staging") {
 			t.Errorf("%s: no steps for a refresh: %v", name, err)
 		}
+	}
+}
+
+func TestOverriddenLinesAreNotListedAsLogins(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "users.acl")
+	must(t, os.WriteFile(path, []byte("user app on\nuser default on\nuser operator on\nuser report on\n"), 0o600))
+	content := rules.Content{}.With(layout.UserChanges{layout.OverridesUser: "off ~operator ~report"})
+	var r stoppedRun
+	must(t, r.listUsers(path, admin.LoginChanges{}, content))
+	if want := []string{"app", "default", "operator"}; !slices.Equal(r.out.FileUsers, want) {
+		t.Errorf("got %q, want %q", r.out.FileUsers, want)
 	}
 }

@@ -64,6 +64,11 @@ func TestRotateUserOfInit(t *testing.T) {
 		t.Errorf("the old file has brought the old password back: %v", err)
 	}
 	replctlFails(t, a, "replctl user remove app --use-file", "doctor")
+	repeatReplctl(t, a, "user", "rotate", "app", "--password-file", password+"2")
+	if strings.Contains(read(t, file), "user app") {
+		t.Error("a rotation has left the overridden line")
+	}
+	install(original)
 	repeatReplctl(t, a, "user", "remove", "app", "--use-file")
 	if out := repeatReplctl(t, a, "user", "list"); !strings.Contains(out, "no replicated users") {
 		t.Error(out)

@@ -21,8 +21,9 @@
 //
 // The names come with the users, and each node stores them, so that the other users of its file
 // need no active. It asks for them at its start, in each epoch and after each new connection to a
-// peer. A node that has never learned them admits only the operator. A log-shipping standby and the
-// target of a reshard have no active to ask, and take the names from their own rows.
+// peer. A node that has never learned them admits only the operator. The target of a reshard has no
+// active to ask, and takes the names from its own rows. A log-shipping standby is another cluster
+// with a file of its own, and overrides no line until it is promoted.
 //
 // # Copies
 //

@@ -43,7 +43,8 @@ func (n *testNode) newHolder() *Holder {
 			Sessions: n,
 			Peers:    n,
 		},
-		Isolated:    func() bool { return false },
+		Copying:     func() bool { return false },
+		Shipping:    func() bool { return false },
 		EpochHolder: func() string { return "active" },
 		RoleChanged: func() <-chan struct{} { return nil },
 	})

@@ -90,15 +90,24 @@ func (h *Holder) setOverridesLocked(names []string) {
 	h.unsaved = false
 }
 
+// isolated reports whether the users come from another cluster, so that there is no active to ask.
+func (h *Holder) isolated() bool { return h.o.Copying() || h.o.Shipping() }
+
 // followOwnRows adds the overrides in this node's rows, if it has no active to learn them from.
 func (h *Holder) followOwnRows() {
-	if !h.o.Isolated() && !h.wasIsolated.Load() {
+	if !h.isolated() && !h.wasIsolated.Load() {
 		return
 	}
-	h.wasIsolated.Store(h.o.Isolated())
+	h.wasIsolated.Store(h.isolated())
 	h.outdated.Store(true)
 	h.installing.Lock()
 	defer h.installing.Unlock()
+	// The rows are those of the source, whose users cannot log in here, and whose operator has not
+	// written this file. An active that has installed its users must keep their overrides.
+	if h.o.Shipping() && h.installed.Load().Version == (version{}) {
+		h.setOverridesLocked(nil)
+		return
+	}
 	if names, err := h.storedOverrides(); err == nil { // otherwise the state is being replaced
 		names = append(names, h.overridden...)
 		slices.Sort(names)
@@ -106,7 +115,7 @@ func (h *Holder) followOwnRows() {
 	}
 }
 
-// IsolationChanged must be called when the result of [HolderOptions.Isolated] may have changed.
+// IsolationChanged must be called when the result of [HolderOptions.Copying] may have changed.
 func (h *Holder) IsolationChanged() {
 	h.followOwnRows()
 	h.Relearn()
@@ -124,5 +133,5 @@ func (h *Holder) Relearn() {
 
 // mustLearn reports whether the holder needs the users although no session does.
 func (h *Holder) mustLearn() bool {
-	return h.o.Enabled && (h.outdated.Load() || h.o.Isolated() || h.installed.Load().Version.Epoch < h.o.Epoch())
+	return h.o.Enabled && (h.outdated.Load() || h.isolated() || h.installed.Load().Version.Epoch < h.o.Epoch())
 }

@@ -18,13 +18,7 @@ type overrides map[string]bool
 
 // splitRows returns the users and the overrides in the rows of a state.
 func splitRows(rows map[string]string) (users map[string]string, o overrides) {
-	o = overrides{}
-	for word := range strings.FieldsSeq(rows[layout.OverridesUser]) {
-		if word[0] == '~' || word[0] == '&' {
-			o[word[1:]] = word[0] == '~'
-		}
-	}
-	return layout.UserChanges{}.ApplyTo(rows), o
+	return layout.UserChanges{}.ApplyTo(rows), layout.ParseOverrides(rows[layout.OverridesUser])
 }
 
 func (o overrides) names() []string { return slices.Sorted(maps.Keys(o)) }

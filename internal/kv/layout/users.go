@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"repld/wal"
 )
@@ -19,6 +20,18 @@ const SectionUser = 'u'
 // OverridesUser names the row of [SectionUser] that lists the users whose lines in an ACL file no
 // longer count. It is no user, but has the form of a disabled one for release 0.9.0.
 const OverridesUser = "repld:overrides"
+
+// ParseOverrides returns the names in the rules of [OverridesUser], and for each whether an ACL file
+// may have defined it.
+func ParseOverrides(rules string) map[string]bool {
+	names := map[string]bool{}
+	for word := range strings.FieldsSeq(rules) {
+		if word[0] == '~' || word[0] == '&' {
+			names[word[1:]] = word[0] == '~'
+		}
+	}
+	return names
+}
 
 // UserRow returns the Pebble key of a replicated user.
 func UserRow(name string) []byte { return append([]byte{byte(RowScript), SectionUser}, name...) }

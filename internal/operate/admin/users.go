@@ -75,6 +75,8 @@ type NodeUsers struct {
 	Off bool `json:"off,omitempty"`
 	// InFile names the users that the node takes from its ACL file instead.
 	InFile []string `json:"in_file,omitempty"`
+	// Overridden names the users whose lines are still in that file, but have no effect.
+	Overridden []string `json:"overridden,omitempty"`
 	// Logins counts the open connections by user and by the hash of their password.
 	Logins map[string]map[string]int `json:"logins,omitempty"`
 }

@@ -106,10 +106,15 @@ type usage struct {
 	withOthers, inFile, silent []string // nodes
 }
 
-// askNodes makes an empty change. With an error, it returns what the other groups have reported.
-func (r Rotation) askNodes(ctx context.Context) (u usage, err error) {
+// query makes an empty change in each group.
+func (r Rotation) query(ctx context.Context) ([]admin.ChangeUsersResult, []error) {
 	empty := []admin.UserChange{{Name: r.User, MustExist: true, EvenIfHidden: true}}
-	results, errs := admin.ChangeUsers.CallGroups(ctx, r.Groups, admin.ChangeUsersRequest{Changes: empty})
+	return admin.ChangeUsers.CallGroups(ctx, r.Groups, admin.ChangeUsersRequest{Changes: empty})
+}
+
+// askNodes sums up a query. With an error, it returns what the other groups have reported.
+func (r Rotation) askNodes(ctx context.Context) (u usage, err error) {
+	results, errs := r.query(ctx)
 	for _, result := range results {
 		u.silent = append(u.silent, result.Silent...)
 		for _, n := range result.Nodes {

@@ -24,6 +24,8 @@ type Completion struct {
 	PartialImport bool         `json:"partial_import"`
 	Users         []string     `json:"users"`
 
+	UserRows map[string]string `json:"-"`
+
 	Grown        bool `json:"-"` // records were appended; otherwise only Position is set above
 	PassedTarget bool `json:"-"` // a log continues after the target time
 }
@@ -71,6 +73,6 @@ func (r *restorer) complete(
 	return Completion{
 		Position: c.Position, Time: written, RecoveryPoint: written, Digest: r.result.Digest,
 		Keys: r.result.Keys, PartialImport: r.result.PartialImport, Users: r.result.Users,
-		Grown: true, PassedTarget: c.PassedTarget,
+		UserRows: r.result.UserRows, Grown: true, PassedTarget: c.PassedTarget,
 	}, err
 }

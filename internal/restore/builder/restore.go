@@ -21,6 +21,7 @@ import (
 	"repld/internal/base/durable"
 	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
+	"repld/internal/kv/layout"
 	"repld/internal/recovery"
 	"repld/internal/restore/copies"
 	"repld/snapshot"
@@ -104,6 +105,8 @@ type Result struct {
 	PartialImport bool `json:"partial_import,omitempty"`
 	// Users names the replicated users that the restored state has, as they were at the target.
 	Users []string `json:"users,omitempty"`
+	// UserRows has their rules, with the overrides. It is never printed, because it has hashes.
+	UserRows map[string]string `json:"-"`
 	// Warnings name the backups and checkpoints that could not be used.
 	Warnings []string `json:"warnings,omitempty"`
 	// Generation is that of the archive, if the group has been restored into its cluster before.
@@ -289,7 +292,9 @@ func (r *restorer) stateOptions() recovery.Options {
 
 // listUsers names the restored users, before the copy replaces anything.
 func (r *restorer) listUsers() error {
-	users, err := r.state.Users()
+	rows, err := r.state.UserRows()
+	r.result.UserRows = rows
+	users := layout.UserChanges{}.ApplyTo(rows)
 	if r.result.Users = slices.Sorted(maps.Keys(users)); len(users) > 0 {
 		r.Progress("the copy has the replicated users "+strings.Join(r.result.Users, ", "), 0)
 	}

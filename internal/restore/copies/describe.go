@@ -29,6 +29,8 @@ type Query struct {
 	// Skip is an LSN up to which the log of the source need not be read, because the copy has those
 	// records, or will take them from the archive.
 	Skip wal.LSN `json:"skip,omitempty"`
+	// Uncounted is set if the archive has not shown all records after the target.
+	Uncounted bool `json:"uncounted,omitempty"`
 	// Consent is set for the request of a stopped node.
 	Consent *rules.Consent `json:"consent,omitempty"`
 }
@@ -39,6 +41,7 @@ func QueryFor(req admin.RestoreRequest) Query {
 	if req.ToLSN != 0 {
 		q = Query{Source: req.Source, After: max(req.ToLSN, req.Archived.End.LSN)}
 	}
+	q.Uncounted = req.Uncounted != ""
 	if req.Counted != nil {
 		q.Counted = req.Counted.Histories
 		q.CountedTo = max(req.Counted.Fork.LSN, req.Archived.End.LSN)
@@ -190,6 +193,9 @@ func (d Dirs) DescribeClosed(dir string, s Scan) (rules.Copy, error) {
 		c.Start, c.End = applied, applied
 	}
 	c.HasData = c.HasData || hasData
+	d.AddUserRows(&c, dir, s.Query, func() (map[string]string, wal.Position, error) {
+		return kv.ReadUserRows(d.FS, d.State(dir))
+	})
 	return c, nil
 }
 

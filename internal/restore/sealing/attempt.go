@@ -279,7 +279,7 @@ func (a *attempt) complete(ctx context.Context, log archive.Frames) (json.RawMes
 	var described json.RawMessage
 	if c.Grown {
 		a.record.RecoveryPoint = c.RecoveryPoint
-		a.record.Content = rules.Content{NoKeys: c.Keys == 0, Users: c.Users}
+		a.record.Content = rules.Content{NoKeys: c.Keys == 0, Users: c.Users, UserRows: c.UserRows}
 		a.facts.Content = a.record.Content
 		described, err = json.Marshal(c)
 	}

@@ -148,8 +148,12 @@ func (s *Service) describeCopy(dir string, q question) (rules.Copy, error) {
 		return s.o.DescribeClosed(dir, scan)
 	}
 	c, err := s.o.Describe(dir, scan)
-	if err == nil {
-		s.described.Store(dir, &copies.Description{Query: q.Query, Copy: c})
+	if err != nil {
+		return c, err
 	}
-	return c, err
+	s.described.Store(dir, &copies.Description{Query: q.Query, Copy: c})
+	if g := s.open.Load(); g != nil && g.UserRows != nil && dir == s.o.Data {
+		s.o.AddUserRows(&c, dir, q.Query, g.UserRows)
+	}
+	return c, nil
 }

@@ -9,6 +9,7 @@ import (
 	"repld/internal/base/sleep"
 	"repld/internal/group/restore/rules"
 	"repld/internal/operate/admin"
+	"repld/internal/restore/copies"
 	"repld/internal/sharding"
 )
 
@@ -21,6 +22,7 @@ type OpenGroup struct {
 	API     *admin.Server
 	// CheckReleases, if set, returns an error if a peer's release cannot work with this node's.
 	CheckReleases func() error
+	UserRows      copies.UserRowsReader // nil on a witness
 }
 
 func (g *OpenGroup) own(ctx context.Context) admin.NodeStatus {

@@ -24,6 +24,7 @@ const (
 	ReasonOutdated     = "writes-since-command"
 	ReasonArchiveInUse = "archive-in-use"
 	ReasonMembers      = "members-missing"
+	ReasonUsersUnknown = "users-unknown"
 )
 
 // EpochGap is the least distance between the epochs of a restored history and the known ones.

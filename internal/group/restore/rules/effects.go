@@ -97,7 +97,6 @@ func BeforeCutOverError(cluster string) error {
 
 // undone returns what the restore gives up: the records after the target, and another history.
 func (d *decision) undone() admin.Changes {
-	_, best := d.ReplacedLog()
 	var other Copy
 	var gone uint64 // writes that the restore which began that history has given up
 	for _, node := range d.branch.Discarded {
@@ -110,7 +109,7 @@ func (d *decision) undone() admin.Changes {
 			}
 		}
 	}
-	source := Append(d.Archived, best.Undone)
+	source := d.Undone()
 	source.Writes -= min(source.Writes, gone)
 	return Append(source, other.Undone)
 }
@@ -129,8 +128,9 @@ func (d *decision) checkEffects() error {
 	if d.History == "" {
 		return nil
 	}
-	d.branch.Logins = d.Content.Logins(undone, d.KeptUsers().Changes, d.machine(d.Coordinator).ACLFile)
-	return cmp.Or(d.Content.CheckServed(undone), d.checkACLFiles())
+	file := d.machine(d.Coordinator).ACLFile
+	d.branch.Logins = d.Content.Logins(undone, d.KeptUsers().Changes, file)
+	return cmp.Or(d.Content.CheckServed(undone), d.CheckKeptUsers(file), d.checkACLFiles())
 }
 
 // checkACLFiles finds the lines that hide restored users. The file of a machine that still has the

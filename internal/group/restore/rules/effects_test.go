@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 func TestLoginsNameEveryChange(t *testing.T) {
@@ -88,5 +89,45 @@ func TestRestoreKeepsLaterChangesOfUsers(t *testing.T) {
 	}
 	if kept := KeepUsers(admin.RestoreRequest{FormerUsers: true}, undone); len(kept) > 0 {
 		t.Errorf("with --former-users: %v", kept)
+	}
+}
+
+// R43: the target is LSN 10, at which app has its old password.
+func TestRestoreAcrossAGapKeepsUsersOrRefuses(t *testing.T) {
+	at := func(lsn wal.LSN) wal.Position { return wal.Position{Epoch: 3, LSN: lsn} }
+	rotated, older := map[string]string{"app": "on #new"}, map[string]string{"app": "on #older"}
+	for name, c := range map[string]struct {
+		start, end wal.LSN
+		rows       map[string]string
+		uncounted  string // the archive ends at LSN 20
+		want       string // the kept changes, or a part of the refusal
+	}{
+		"trimmed log":          {start: 15, end: 20, rows: rotated, want: "map[app:on #new]"},
+		"no user is left":      {start: 15, end: 20, rows: map[string]string{}, want: "map[app:]"},
+		"gap in the archive":   {end: 20, rows: rotated, uncounted: "gap", want: "map[app:on #new]"},
+		"node before target":   {end: 5, rows: older, want: "map[]"},
+		"whole log of 0.9.0":   {end: 20, uncounted: "gap", want: "map[]"},
+		"trimmed log of 0.9.0": {start: 15, end: 20, want: "upgrade or repair that node"},
+		"node behind archive":  {end: 12, rows: rotated, uncounted: "gap", want: "--latest first"},
+		"lost site":            {uncounted: "gap", want: "--latest first"},
+	} {
+		f := sealedFacts()
+		f.ToLSN, f.Force, f.Uncounted = 10, true, c.uncounted
+		f.Seen = map[string]wal.Position{old: at(20)}
+		f.Content = Content{Users: []string{"app"}, UserRows: map[string]string{"app": "on #old"}}
+		for _, m := range f.Machines {
+			m.Copies[0] = Copy{History: old, HasData: c.end > 0, Start: at(c.start), End: at(c.end), UserRows: c.rows}
+		}
+		got := fmt.Sprint(f.KeptUsers().Changes)
+		if _, err := Decide(*f); err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+		f.FormerUsers = true
+		if _, err := Decide(*f); err != nil || len(f.KeptUsers().Changes) > 0 {
+			t.Errorf("%s, with --former-users: %v, %v", name, f.KeptUsers(), err)
+		}
 	}
 }

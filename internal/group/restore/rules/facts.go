@@ -17,6 +17,9 @@ type Copy struct {
 	Start   wal.Position `json:"start,omitzero"`     // its log has the records after this
 	// Undone describes its records after the target and the archive, or all of another history.
 	Undone admin.Changes `json:"undone,omitzero"`
+	// UserRows has the rows of all users at End. It is nil unless the logs may lack a change of
+	// them, and also if the state cannot be read, or the node has release 0.9.0.
+	UserRows map[string]string `json:"user_rows,omitzero"`
 	// Uncovered is set if it has a write of a client that the [Consent] does not cover.
 	Uncovered bool `json:"uncovered,omitempty"`
 	// Aside is the path of a copy that an earlier restore has moved away.

@@ -70,17 +70,86 @@ func KeepUsers(req admin.RestoreRequest, undone admin.Changes) layout.UserChange
 
 // With returns the content after some changes of users.
 func (c Content) With(kept layout.UserChanges) Content {
-	users := map[string]string{}
-	for _, name := range c.Users {
-		users[name] = "on"
-	}
-	c.Users = slices.Sorted(maps.Keys(kept.ApplyTo(users)))
+	c.UserRows = c.rows()
+	maps.Copy(c.UserRows, kept)
+	maps.DeleteFunc(c.UserRows, func(_, rules string) bool { return rules == "" })
+	c.Users = slices.Sorted(maps.Keys(layout.UserChanges{}.ApplyTo(c.UserRows)))
 	return c
+}
+
+// rows returns a copy of UserRows. A user whose rules are not recorded gets some that none has.
+func (c Content) rows() map[string]string {
+	rows := map[string]string{}
+	for _, name := range c.Users {
+		rows[name] = "unknown"
+	}
+	maps.Copy(rows, c.UserRows)
+	return rows
 }
 
 // KeptUsers returns what the restore keeps of the history that it replaces. Another history is left
 // out, because its changes may be older than the copy.
 func (f *Facts) KeptUsers() KeptUsers {
+	return KeptUsers{After: f.End, Changes: KeepUsers(f.RestoreRequest, f.Undone())}
+}
+
+// Undone describes the records that follow the target in the history that the restore replaces. If
+// no log has some of them, the changes of users are the difference to the newest node's rows.
+func (f *Facts) Undone() admin.Changes {
 	_, best := f.ReplacedLog()
-	return KeptUsers{After: f.End, Changes: KeepUsers(f.RestoreRequest, Append(f.Archived, best.Undone))}
+	undone := Append(f.Archived, best.Undone)
+	if !f.comparesUsers(best) {
+		return undone
+	}
+	clear(undone.Users)
+	clear(undone.Rules)
+	restored := f.Content.rows()
+	for _, rows := range []map[string]string{restored, best.UserRows} {
+		for name := range rows {
+			if rules := best.UserRows[name]; rules != restored[name] {
+				undone.Users[name], undone.Rules[name] = rules != "", rules
+			}
+		}
+	}
+	return undone
+}
+
+// comparesUsers reports whether the rows of a node are needed, and newer than the known ones.
+func (f *Facts) comparesUsers(c Copy) bool {
+	return c.UserRows != nil && (f.Uncounted != "" || f.hasGapBefore(c)) &&
+		c.End.Ahead(f.End) && !f.Archived.End.Ahead(c.End)
+}
+
+// hasGapBefore reports whether the log of c begins after the last record that is restored or that
+// Archived describes.
+func (f *Facts) hasGapBefore(c Copy) bool {
+	known := f.End.LSN
+	if f.Counted != nil {
+		known = f.Counted.Fork.LSN
+	}
+	return c.Start.LSN > max(known, f.Archived.End.LSN)
+}
+
+// CheckKeptUsers refuses a restore that would bring back former users although a node or the
+// archive has later ones (R43). file is the coordinator's.
+func (f *Facts) CheckKeptUsers(file ACLFile) error {
+	if f.FormerUsers || len(f.Content.Users)+len(file.Users) == 0 {
+		return nil
+	}
+	const former = "to accept the users of the target, with any password that was revoked since, use --former-users"
+	node, best := f.ReplacedLog()
+	// A node that is opening cannot read its state, but can once it is sealed.
+	if f.isSealed() && f.hasGapBefore(best) && best.UserRows == nil {
+		fact := "no log has all changes of users after the target, and " + node + " has not reported its users"
+		return refusal(f.Group, ReasonUsersUnknown, fact, "upgrade or repair that node; or, "+former, nil)
+	}
+	for history, end := range f.Seen {
+		isLater := end.Ahead(f.End) && end.Ahead(f.Archived.End) && end.Ahead(best.End)
+		if f.Uncounted != "" && f.isCounted(history) && isLater {
+			fact := "no node has the newest users, and the archived log does not lead to them: " + f.Uncounted
+			remedy := "to keep them, restore with --latest first, and then to this target; or, " + former
+			return refusal(f.Group, ReasonUsersUnknown, fact, remedy, nil)
+		}
+	}
+	return nil
 }

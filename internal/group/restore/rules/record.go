@@ -60,6 +60,8 @@ type Record struct {
 type Content struct {
 	NoKeys bool     `json:"no_keys,omitempty"`
 	Users  []string `json:"users,omitempty"` // the replicated ones
+	// UserRows has their rules, with the overrides. Release 0.9.0 did not write it.
+	UserRows map[string]string `json:"user_rows,omitempty"`
 }
 
 // Basis is the archive as release 0.5.0 saw it when it restored a group that is not a shard. It
