@@ -36,7 +36,10 @@ func (h Hole) Empty() bool { return h.From.LSN == h.To.LSN }
 
 // String returns the missing LSN range and its location.
 func (h Hole) String() string {
-	if h.Empty() {
+	switch {
+	case h.Empty() && h.Open:
+		return fmt.Sprintf("%s (any records after LSN %d are missing)", h.File, h.From.LSN)
+	case h.Empty():
 		return fmt.Sprintf("%s at offset %d (no record is missing)", h.File, h.off)
 	}
 	return fmt.Sprintf("LSN %d to %d in %s at offset %d", h.From.LSN+1, h.To.LSN, h.File, h.off)
@@ -255,10 +258,14 @@ func (s *holeScanner) lastSegmentHole(h *Hole, f segmentFile, w *frameWalker, st
 	if t.Later, err = s.searchPastEnd(f, w, st, trailing); err != nil {
 		return nil, end, err
 	}
+	if t.Lost, err = findLostSegment(s.o.FS, s.o.Dir, f.seq); err != nil {
+		return nil, end, err
+	}
 	v := decideTail(t)
 	if v.Action == actionKeep && len(trailing) > 0 && trailing[0].seq != f.seq+1 {
 		// The last segment is missing. Rebuild it, and keep the preallocated file after it.
 		h, err := s.headerHole(f.seq+1, segmentFile{}, false, w.pos)
+		h.Open = s.mark == nil || *s.mark != w.pos // only a clean shutdown shows that it was empty
 		return &h, end, err
 	}
 	if v.Action != actionRefuse {

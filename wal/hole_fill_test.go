@@ -114,6 +114,43 @@ func TestFill(t *testing.T) {
 	}
 }
 
+// R8: the file after it must not make a lost segment look like one that was empty.
+// Faults: D19 (the segment in use is removed after a crash)
+func TestLostSegmentBeforeAPreallocatedOne(t *testing.T) {
+	fs, o, _, segments := intactLog(t)
+	last := segments[len(segments)-1]
+	dir := &directory{fs: fs, path: o.Dir}
+	writeRaw(t, fs, dir.join(segmentName(last.Seq+1)), make([]byte, o.SegmentBytes))
+	if err := errors.Join(dir.markNewest(last.Seq), fs.Remove(dir.join(cleanFile)), fs.Remove(last.Path)); err != nil {
+		t.Fatal(err)
+	}
+	if h, err := FindHole(o, Position{}); !errors.Is(err, ErrNoHole) || !strings.Contains(err.Error(), "move away") {
+		t.Fatalf("hole %v: %v", h, err)
+	}
+	if err := fs.Remove(dir.join(newestFile)); err != nil {
+		t.Fatal(err)
+	}
+	l, rec, _ := openAndRepair(t, o, Position{}, nil)
+	if err := l.Close(); err != nil || !rec.Doubt {
+		t.Errorf("after the remedy: %+v, %v", rec, err)
+	}
+}
+
+func TestVerifyNoticesThatNoSegmentIsLeft(t *testing.T) {
+	fs, o, _, _ := intactLog(t)
+	dir := &directory{fs: fs, path: o.Dir}
+	listed, err := listDir(fs, o.Dir)
+	for _, seq := range listed.segments {
+		err = errors.Join(err, fs.Remove(dir.join(segmentName(seq))))
+	}
+	if err := errors.Join(err, dir.markNewest(4), fs.Remove(dir.join(cleanFile))); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Verify(fs, o.Dir, VerifyOptions{}); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v", err)
+	}
+}
+
 // corruptLog corrupts the log in one of several ways. It never removes the first file, which would
 // only look like a trimmed log.
 func corruptLog(t *testing.T, fs vfs.FS, segments []SegmentInfo, rng *rand.Rand, kind int) string {

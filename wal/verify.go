@@ -115,8 +115,11 @@ func (v *verifier) run() error {
 	}
 	for after := uint64(0); ; {
 		files, used, err := v.listSegmentsWithRetry(after)
-		if err != nil || used == 0 {
+		if err != nil {
 			return err
+		}
+		if used == 0 {
+			return v.checkNoneLost(after)
 		}
 		if trimmed, err := v.verifySegments(files, used); err != nil || !trimmed {
 			return err
@@ -124,6 +127,22 @@ func (v *verifier) run() error {
 		// A running daemon has trimmed all listed segments. Continue with the current ones.
 		after = v.rep.Segments[len(v.rep.Segments)-1].Seq
 	}
+}
+
+// checkNoneLost reports a log that has no segment in use after the given one, but has had one.
+func (v *verifier) checkNoneLost(after uint64) error {
+	lost, err := findLostSegment(v.fs, v.dir, after)
+	if err != nil || lost == "" || len(v.rep.Problems) > 0 {
+		return err
+	}
+	if resets, err := readMarker(v.fs, v.dir, intentFile, new(intentMarker)); resets || err != nil {
+		return err // a reset removes all segments before it makes one
+	}
+	v.addProblem(&CorruptError{
+		File: lost, Expected: "segments", Found: "an empty log",
+		Proof: decideTail(tailEvidence{Lost: lost}).Proof, Advice: adviseRepair,
+	})
+	return nil
 }
 
 // verifySegments verifies the segments in use, including those that a running daemon starts in the

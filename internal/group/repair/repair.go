@@ -135,8 +135,12 @@ func (r *Repairer) repairFromPeers(o wal.Options, damage *wal.CorruptError, hole
 	defer tick.Stop()
 	committed := sync.OnceValues(func() (wal.Position, error) { return lastCommitted(o, known) })
 	failure := fmt.Errorf("no peer could repair it within %s, and none is active", r.o.Wait)
+	what := hole.String()
+	if holeErr != nil {
+		what = damage.Error()
+	}
 	for {
-		r.setStatus("is repairing its log: %s", hole)
+		r.setStatus("is repairing its log: %s", what)
 		if holeErr == nil && r.fillFromPeers(ctx, o, hole, refusals) {
 			return nil
 		}
