@@ -251,3 +251,22 @@ func TestStartWithoutDeletedFileAsksWhetherToKeepOrErase(t *testing.T) {
 		f.must(f.serve(5).Save(both, export("saved", 5)))
 	}
 }
+
+func TestDeletionIsNoticedHoweverTheNodeStops(t *testing.T) {
+	for _, killedInSave := range []bool{false, true} {
+		f := newFixture(t)
+		f.AppendOnly = false
+		files := f.serve(5)
+		f.must(files.Save(both, export("saved", 5)))
+		f.must(os.Remove(f.join("dump")))
+		if killedInSave {
+			f.write(tempName("dump"), "unfinished")
+		} else {
+			f.must(errors.Join(files.Check(nil), files.Stamp()))
+		}
+		_, err := f.Pending()
+		f.requireError(err, "was deleted")
+		f.must(files.Save(both, export("saved", 5)))
+		f.serve(5)
+	}
+}

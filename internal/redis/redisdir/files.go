@@ -126,19 +126,24 @@ func (f *Files) acceptAtStart(s survey, log *slog.Logger) error {
 	return f.accept(s)
 }
 
-// accept records exactly the files of s. One that is absent now is foreign when it returns.
+// accept records the files of s. One that is absent now is foreign when it returns. If Redis would
+// have loaded it, its name stays until the next save, so that a start notices the deletion.
 func (f *Files) accept(s survey) error {
 	err := f.d.settle(&s)
 	f.last = s
 	if err != nil {
 		return err
 	}
+	files := s.files
+	if s.deleted {
+		files = append(slices.Clip(files), file{Name: s.deletedName, Size: -1})
+	}
 	switch r := &f.last.record; {
-	case !slices.EqualFunc(s.files, r.Files, file.hasContentOf):
+	case !slices.EqualFunc(files, r.Files, file.hasContentOf):
 		if !f.d.isOnlyRelisted(s) {
 			r.lsn = min(r.lsn, savedEarlier)
 		}
-		r.Files = s.files
+		r.Files = files
 		return f.d.commit(*r)
 	case s.inodesDiffer:
 		return f.d.writeInodes(s.files, inodes{})

@@ -102,12 +102,18 @@ func (d Dir) findDeleted(s survey) string {
 	for _, f := range s.record.Files {
 		isLoaded := f.Name == d.DumpName || f.Name == d.manifest() || f.Name == d.AOFName
 		matters := d.isOfAOF(f.Name) == d.AppendOnly || !s.anyFile
-		// An unfinished save records its files before they exist, but deletes none of these.
-		if isLoaded && matters && d.isAbsent(f.Name) && d.isAbsent(tempName(f.Name)) {
+		if isLoaded && matters && d.isAbsent(f.Name) && !d.isUnpublished(f) {
 			return f.Name
 		}
 	}
 	return ""
+}
+
+// isUnpublished reports whether f belongs to an unfinished save, which records its files before it
+// gives them their names.
+func (d Dir) isUnpublished(f file) bool {
+	sum, err := d.hash(tempName(f.Name))
+	return err == nil && sum == f.SHA256
 }
 
 func (d Dir) isOfAOF(name string) bool { return name != d.DumpName }
