@@ -393,7 +393,7 @@ func testSingleNodeKeepsCorruptState(t *testing.T) {
 	// After the first block, which holds the system rows that a node needs to start.
 	corruptFile(t, c.disks["a"], filesOf(t, c.disks["a"], stateDir, ".sst")[0], 4500)
 	c.nodes["a"].group.Scrub.Trigger()
-	for range 2 {
+	for start := range 2 {
 		until(t, func() error {
 			if c.nodes["a"].alarm(store.AlarmState) == "" {
 				return errors.New("no alarm")
@@ -401,7 +401,9 @@ func testSingleNodeKeepsCorruptState(t *testing.T) {
 			return nil
 		})
 		c.nodes["a"].mustSet("more")
-		requireNoError(t, c.nodes["a"].group.Store.MarkStateSuspect(errors.New("a compaction failed, say")))
+		if start == 0 { // later starts remember it
+			requireNoError(t, c.nodes["a"].group.Store.MarkStateSuspect(errors.New("a compaction failed, say")))
+		}
 		c.stop("a")
 		c.start()
 		c.waitSettled("a")

@@ -74,10 +74,7 @@ func (s *Store) openState() error {
 	s.startedDamaged = true
 	s.o.Logger.Error("state is damaged and cannot be rebuilt; serving the data that is still readable", "error", err)
 	s.o.Alarms.Raise(AlarmState, fmt.Sprintf("the state is damaged; check the disk: %v", err))
-	if verdict != refuseNoSource { // the marker stays, so that the next start tries again
-		return s.State.open()
-	}
-	return s.openValidState()
+	return s.State.open() // the marker stays, so that the next start knows of the damage too
 }
 
 // openValidState opens the state, and removes what is left of an earlier, damaged one.
