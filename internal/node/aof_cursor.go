@@ -34,6 +34,9 @@ type aofCursor struct {
 func (n *Node) pinForSave() (saves.Cursor, error) {
 	active := n.group.Active()
 	v, err := n.viewForSave()
+	if n.stopsAlone(err) && (active || n.isCloseToActive()) { // otherwise the files may be newer
+		v, err = group.NewBackend(n.group).CommittedView(rdbconv.LoadTime)
+	}
 	switch {
 	case errors.Is(err, errBehindActive):
 		return nil, nil
@@ -68,6 +71,14 @@ func (n *Node) viewForSave() (*group.View, error) {
 		return nil, errBehindActive
 	}
 	return v, nil
+}
+
+// stopsAlone reports whether viewForSave has failed only because the node stops without its peers.
+// A node that has just handed its role over has no link yet, and an active whose peers have stopped
+// has no lease. Both have all writes that they took.
+func (n *Node) stopsAlone(err error) bool {
+	_, refused := errors.AsType[*backend.Error](err)
+	return (errors.Is(err, errBehindActive) || refused) && n.stopping.Load()
 }
 
 func (n *Node) isCloseToActive() bool {
@@ -109,10 +120,7 @@ func (c *aofCursor) Advance(
 	ctx context.Context, room redisdir.Room, use func(write func(io.Writer) error) error,
 ) error {
 	v, err := c.n.viewForSave()
-	_, refused := errors.AsType[*backend.Error](err)
-	if (errors.Is(err, errBehindActive) || refused) && c.n.stopping.Load() {
-		// A node that has just handed its role over has no link yet, and an active whose peers have
-		// stopped has no lease. Both have all writes that they took.
+	if c.n.stopsAlone(err) {
 		v, err = group.NewBackend(c.n.group).CommittedView(rdbconv.LoadTime)
 	}
 	if err != nil {
