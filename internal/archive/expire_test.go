@@ -114,6 +114,9 @@ func TestScheduleKeepsManualBackupWithoutItsLog(t *testing.T) {
 		t.Fatalf("the schedule has expired %+v: %v", out, err)
 	}
 	at := all[0].Position
+	if err := a.SetProtected(ctx, all[0].ID, true); err == nil || !strings.Contains(err.Error(), "--to-lsn 4") {
+		t.Errorf("the protection of a log that has expired: %v", err)
+	}
 	if r, err := a.Check(ctx, true, nil); err != nil || !slices.Equal(r.Earlier, []Range{{at, at}}) {
 		t.Errorf("check: %+v, %v", r, err)
 	}

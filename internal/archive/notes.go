@@ -183,7 +183,10 @@ func (a *Archive) SetProtected(ctx context.Context, id string, protected bool) e
 		return errors.Join(errExpiring(id), a.store.Delete(ctx, a.objectKey(name)))
 	}
 	all, err := a.Backups(ctx)
-	if slices.ContainsFunc(all, func(b Backup) bool { return b.ID == id }) {
+	if i := slices.IndexFunc(all, func(b Backup) bool { return b.ID == id }); i >= 0 {
+		if err := a.checkHasLog(ctx, all[i], all[len(all)-1]); err != nil && !wasProtected {
+			return errors.Join(err, a.store.Delete(ctx, a.objectKey(name)))
+		}
 		return nil
 	}
 	if err != nil {

@@ -322,6 +322,9 @@ func (r *restorer) explainNoBase(earliest []archive.Backup) string {
 		return fmt.Sprintf(", which is before the earliest recovery point, %s (LSN %d of epoch %d)",
 			b.RecoveryTime().UTC().Format(time.RFC3339Nano), b.Position.LSN, b.Position.Epoch)
 	}
+	if b := earliest[0]; b.IsManual() { // the log after it may have expired
+		return fmt.Sprintf(" (run replctl backup check; the earliest backup needs no log with --to-lsn %d)", b.Position.LSN)
+	}
 	return " (run replctl backup check)"
 }
 
