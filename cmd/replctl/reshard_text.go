@@ -54,6 +54,8 @@ func writeDifferences(w io.Writer, all []protocol.Difference) {
 		prefix := "difference: "
 		if d.RisksData {
 			prefix = "RISK OF DATA LOSS: "
+		} else if d.RisksAccess {
+			prefix = "RISK OF A REVOKED PASSWORD: "
 		}
 		fmt.Fprintln(w, prefix+escape.Line(d.Text))
 	}

@@ -193,7 +193,8 @@ func (a *app) userAdoptCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "adopt NAME...", Short: "Turn users of the ACL file into replicated users",
 		Long: `Copy users, with their passwords and permissions, from the active's client.acl_file into the group.
-Their connections stay open. Their lines in the files then have no effect, and you can remove them.`,
+Their connections stay open. Their lines in the files then have no effect, and you can remove them. The
+exit code is 3 if a node did not answer.`,
 		Example: "  replctl user adopt app report",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -229,11 +230,12 @@ func (a *app) changeUsers(ctx context.Context, groups []admin.Group, done string
 	outcomes, failed, code := make([]groupChange, len(groups)), 0, exitOK
 	results, errs := admin.ChangeUsers.CallGroups(ctx, groups, admin.ChangeUsersRequest{Changes: changes})
 	wantsFile := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.FromFile || c.UseFile })
-	deletes := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Delete })
+	// A silent node goes on obeying its line until it reaches an active.
+	overrides := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Delete || c.FromFile })
 	degraded := false
 	for i, r := range results {
 		o := groupChange{Group: groups[i].Name, Changed: append([]string{}, r.Changed...), Warnings: nodeWarnings(r.Nodes)}
-		degraded = degraded || !wantsFile && o.Warnings != nil || deletes && len(r.Silent) > 0
+		degraded = degraded || (!wantsFile && o.Warnings != nil) || (overrides && len(r.Silent) > 0)
 		for _, node := range r.Silent {
 			o.Warnings = append(o.Warnings, fmt.Sprintf("node %s did not answer, so its client.acl_file was not checked: "+
 				"repeat the command when it is back", node))
@@ -246,7 +248,7 @@ func (a *app) changeUsers(ctx context.Context, groups []admin.Group, done string
 	if len(groups) == 1 && failed == 1 {
 		return errs[0]
 	}
-	if failed == 0 {
+	if failed == 0 && done == "removed" {
 		a.warnOfUnknownUsers(changes, results)
 	}
 	err := a.emit(map[string]any{"groups": outcomes}, func(w io.Writer) { groupChangesText(w, outcomes, done) })

@@ -38,8 +38,10 @@ type userListing struct {
 	// Differing names the users that are not the same in all groups that have answered.
 	Differing []string `json:"differing,omitempty"`
 	// InFile names the users of the actives' ACL files.
-	InFile []string          `json:"in_file,omitempty"`
-	Errors map[string]string `json:"errors,omitempty"` // by group
+	InFile []string `json:"in_file,omitempty"`
+	// Removed names the users of those files that a group has removed, and that none stores.
+	Removed []string          `json:"removed,omitempty"`
+	Errors  map[string]string `json:"errors,omitempty"` // by group
 }
 
 func (a *app) userListCmd() *cobra.Command {
@@ -78,6 +80,7 @@ func listUsers(ctx context.Context, groups []admin.Group) (l userListing, failur
 			l.Errors[group], failure = errs[i].Error(), errors.Join(failure, fmt.Errorf("group %s: %w", group, errs[i]))
 		}
 		l.InFile = append(l.InFile, list.InFile...)
+		l.Removed = append(l.Removed, list.Overridden...)
 		for _, u := range list.Users {
 			if u.Name != layout.OverridesUser { // an active of release 0.9.0 takes it for a user
 				l.add(describeUser(u), group)
@@ -92,6 +95,15 @@ func listUsers(ctx context.Context, groups []admin.Group) (l userListing, failur
 	}
 	slices.Sort(l.InFile)
 	l.InFile = slices.Compact(l.InFile)
+	slices.Sort(l.Removed)
+	l.Removed = slices.DeleteFunc(slices.Compact(l.Removed), func(name string) bool {
+		return slices.ContainsFunc(l.Users, func(u listedUser) bool { return u.Name == name })
+	})
+	for _, name := range l.Removed {
+		if slices.Contains(l.InFile, name) { // another group still admits it
+			l.Differing = append(l.Differing, name)
+		}
+	}
 	return l, failure
 }
 
@@ -161,6 +173,22 @@ func (l userListing) writeText(w io.Writer, severalGroups bool) {
 // mistake, with which import --prune would remove all users.
 const exportHeader = "# replctl user export"
 
+// removedPrefix begins the line of a user that the group has removed, but that is still in the ACL
+// file. Another group with that file would otherwise admit it (R43).
+const removedPrefix = "# removed: "
+
+// exportText returns the contents of an exported file.
+func (l userListing) exportText() []byte {
+	text := []byte(exportHeader + "\n")
+	for _, u := range l.Users {
+		text = fmt.Appendf(text, "user %s %s\n", u.Name, u.stored)
+	}
+	for _, name := range l.Removed {
+		text = fmt.Appendf(text, "%s%s\n", removedPrefix, name)
+	}
+	return text
+}
+
 func (a *app) userExportCmd() *cobra.Command {
 	return &cobra.Command{
 		Use: "export FILE", Short: "Write the users to a file",
@@ -177,11 +205,7 @@ ACL file. If the groups differ, select one with --group.`,
 				if l.Differing != nil {
 					return usageError("the groups differ in %s: select one with --group NAME", strings.Join(l.Differing, ", "))
 				}
-				text := []byte(exportHeader + "\n")
-				for _, u := range l.Users {
-					text = fmt.Appendf(text, "user %s %s\n", u.Name, u.stored)
-				}
-				err = createPrivateFile(args[0], text)
+				err = createPrivateFile(args[0], l.exportText())
 				a.reportAction(ctx, a.group, admin.Action{
 					Verb: admin.UsersExport, Request: args[0], Result: plural.Count(len(l.Users), "user"),
 				}, err)
@@ -201,7 +225,8 @@ func (a *app) userImportCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "import FILE", Short: "Define users as a file does",
 		Long: `Create or replace the users of a file from replctl user export, or from ACL SAVE of Redis. A line for the
-user default is ignored. In each group, either all users change or none.`,
+user default is ignored. An export also names the users of the ACL file that were removed, and its
+import removes them. In each group, either all users change or none.`,
 		Example: "  replctl user import users.saved --prune",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -230,9 +255,12 @@ func readUserFile(path string) (changes []admin.UserChange, err error) {
 		return nil, err
 	}
 	lines := strings.Split(string(textfile.ToUTF8(text)), "\n")
+	isExport := strings.TrimSpace(lines[0]) == exportHeader
 	for i, line := range lines {
 		words := strings.Fields(line)
 		switch {
+		case isExport && len(words) == 3 && strings.HasPrefix(line, removedPrefix):
+			changes = append(changes, admin.UserChange{Name: words[2], Delete: true, EvenIfHidden: true})
 		case len(words) == 0 || words[0][0] == '#':
 		case words[0] != "user" || len(words) < 2:
 			return nil, usageError("%s: line %d: expected: user NAME RULE...", path, i+1)
@@ -249,7 +277,7 @@ func readUserFile(path string) (changes []admin.UserChange, err error) {
 			changes = append(changes, admin.UserChange{Name: words[1], Rules: rules, EvenIfHidden: true})
 		}
 	}
-	if changes == nil && strings.TrimSpace(lines[0]) != exportHeader {
+	if changes == nil && !isExport {
 		return nil, usageError("%s defines no users; to remove users, use replctl user remove", path)
 	}
 	return changes, nil

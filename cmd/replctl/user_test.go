@@ -59,3 +59,29 @@ func TestOverridesRowIsNoUser(t *testing.T) {
 		t.Errorf("%+v, %v", changes, err)
 	}
 }
+
+// R43: a new group shares the ACL file, in which report still has its line.
+func TestRemovalOfAFileUserReachesOtherGroups(t *testing.T) {
+	group := func(users admin.UsersResult) admin.Group {
+		api := admin.NewServer(admin.Options{Active: func() bool { return true }})
+		admin.ListUsers.Handle(api, func(context.Context, admin.None, func(admin.Event)) (admin.UsersResult, error) {
+			return users, nil
+		})
+		return admin.Group{Client: admin.NewClientOver("a", handlerTransport{api})}
+	}
+	app := []admin.User{{Name: "app", Rules: "on"}}
+	old := group(admin.UsersResult{Users: app, Overridden: []string{"app", "report"}})
+	added := group(admin.UsersResult{Users: app, InFile: []string{"report"}})
+	if l, err := listUsers(t.Context(), []admin.Group{old, added}); err != nil || len(l.Differing) != 1 {
+		t.Errorf("the groups differ in %q: %v", l.Differing, err)
+	}
+	l, _ := listUsers(t.Context(), []admin.Group{old})
+	path := filepath.Join(t.TempDir(), "users")
+	if err := os.WriteFile(path, l.exportText(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	changes, err := readUserFile(path)
+	if err != nil || len(changes) != 2 || changes[0].Delete || !changes[1].Delete || changes[1].Name != "report" {
+		t.Errorf("%+v, %v", changes, err)
+	}
+}

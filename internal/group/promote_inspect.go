@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -49,7 +50,7 @@ func (p *promotion) readRollback(ctx context.Context, settings *laterSettings) (
 	if err != nil {
 		return nil, err
 	}
-	applied, err := st.Users() // applying a record to them again changes nothing
+	applied, err := st.UserRows() // applying a record to them again changes nothing
 	p.state.Release()
 	if err != nil {
 		return nil, err
@@ -66,8 +67,15 @@ func (p *promotion) readRollback(ctx context.Context, settings *laterSettings) (
 	if err != nil {
 		return nil, err
 	}
-	atTarget := toTarget.ApplyTo(applied)
-	return admin.CompareUsers(atTarget, later.ApplyTo(atTarget)), nil
+	maps.Copy(applied, toTarget)
+	atTarget, latest := layout.UserChanges{}.ApplyTo(applied), later.ApplyTo(applied)
+	overridden := layout.ParseOverrides(applied[layout.OverridesUser])
+	for name, fromFile := range layout.ParseOverrides(later[layout.OverridesUser]) {
+		if _, known := overridden[name]; fromFile && !known && atTarget[name] == "" {
+			atTarget[name] = "its line in the ACL file"
+		}
+	}
+	return admin.CompareUsers(atTarget, latest), nil
 }
 
 // laterSettings are the replicated settings of a state after records that it has not applied.

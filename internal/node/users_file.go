@@ -3,11 +3,13 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/internal/redis/acl"
 )
 
 // ACLFile changes the file with a node's users.
@@ -56,6 +58,23 @@ func (n *Node) fileUser(ctx context.Context, req admin.FileUserRequest, _ func(a
 		}
 	}
 	return r, nil
+}
+
+// SetACL replaces the users of the ACL file, and returns how many connections that has closed. The
+// error names the edited lines that have no effect; the others are in force.
+func (n *Node) SetACL(a *acl.List) (closed int, err error) {
+	_, before := n.server.FileLines()
+	closed = n.server.SetACL(a)
+	_, after := n.server.FileLines()
+	for _, name := range slices.Sorted(maps.Keys(after)) {
+		// The edit may be meant to revoke a password (R43).
+		if was := before[name]; was != "" && was != after[name] {
+			err = errors.Join(err, fmt.Errorf("the edit of %[1]s in client.acl_file has no effect, because the "+
+				"cluster has changed or removed that user: use replctl user rotate or set, or put the line in "+
+				"force with replctl user remove %[1]s --use-file", name))
+		}
+	}
+	return closed, err
 }
 
 // fileLine returns the rules that the ACL file has for a user, in force or not, or "".

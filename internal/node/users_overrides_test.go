@@ -1,6 +1,8 @@
 package node
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -94,7 +96,11 @@ func TestRollbackKeepsRevocations(t *testing.T) {
 		target := c.nodes["a"].logEnd().LSN
 		revokeOldFile(t, c.nodes["a"])
 		c.waitSettled("a")
-		_, err := c.nodes["c"].promote(admin.PromoteRequest{ToLSN: target, AcceptCut: true})
+		plan, err := c.nodes["c"].promote(admin.PromoteRequest{ToLSN: target, Plan: true, FormerUsers: true})
+		if text := fmt.Sprint(plan); err != nil || !strings.Contains(text, "deleted users come back: gone") {
+			t.Errorf("%s: %v", text, err)
+		}
+		_, err = c.nodes["c"].promote(admin.PromoteRequest{ToLSN: target, AcceptCut: true})
 		requireNoError(t, err)
 		c.waitSettled("c")
 		for _, m := range c.nodes {
@@ -126,5 +132,21 @@ func TestShippingStandbyKeepsItsOwnUsers(t *testing.T) {
 		_, err := z.promote(admin.PromoteRequest{AllowDataLoss: true})
 		requireNoError(t, err)
 		z.expectLogins(map[string]string{"app own": "-WRONGPASS", "app old": "-WRONGPASS", "app new": "+OK"})
+	})
+}
+
+// R43: the operator must not believe that the edit has revoked a password.
+func TestEditOfOverriddenLineIsAnError(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := startThreeNodes(t, withOldFile).nodes["a"]
+		revokeOldFile(t, a)
+		edited, _ := server.ParseACL("user app on >edited " + allRights + "\nuser gone on >old " + allRights)
+		_, err := a.SetACL(edited)
+		if text := fmt.Sprint(err); !strings.Contains(text, "remove app --use-file") || strings.Contains(text, "gone") {
+			t.Errorf("got %v", err)
+		}
+		_, err = a.changeUser(admin.UserChange{Name: "app", Delete: true, UseFile: true})
+		requireNoError(t, err)
+		a.expectLogins(map[string]string{"app edited": "+OK", "app new": "-WRONGPASS"})
 	})
 }

@@ -117,7 +117,7 @@ func testAdoptFileUser(t *testing.T) {
 	without, err = server.ParseACL("user other off")
 	requireNoError(t, err)
 	for name, m := range c.nodes {
-		if n := m.SetACL(without); n != 0 {
+		if n, err := m.SetACL(without); n != 0 || err != nil {
 			t.Errorf("the reload of %s closed %d connections", name, n)
 		}
 	}

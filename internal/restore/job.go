@@ -30,12 +30,11 @@ type job struct {
 	dirs   copies.Dirs
 	source archive.Options // its URL is "" if there is none
 
-	copy         builder.Options
-	own          *archive.Archive // that the group writes; nil if there is none, or after ownErr
-	ownErr       error
-	ownHistories []string
-	record       rules.Record
-	members      []rules.Member // of a shard that adds them itself
+	copy    builder.Options
+	own     *archive.Archive // that the group writes; nil if there is none, or after ownErr
+	ownErr  error
+	record  rules.Record
+	members []rules.Member // of a shard that adds them itself
 }
 
 func (o *Options) newJob(c *config.Config) *job {
@@ -120,7 +119,6 @@ func (j *job) openOwn(ctx context.Context, req *admin.RestoreRequest) error {
 	}
 	if err == nil {
 		j.own = own
-		j.ownHistories = req.Expected
 	}
 	return err
 }
@@ -149,7 +147,7 @@ func (j *job) build(ctx context.Context, dir string) (built builder.Result, err 
 	o := j.copy
 	o.Dir = dir
 	o.BeforeInstall = func(built builder.Result) error {
-		if err := j.checkCopiedUsers(built.Users); err != nil {
+		if err := j.checkCopiedUsers(affectedUsers(built.UserRows)); err != nil {
 			return err
 		}
 		return j.completeRecord(ctx, filepath.Join(dir, datadir.Staging), built)
@@ -201,8 +199,16 @@ func (j *job) countUndone(ctx context.Context, restored wal.Report) error {
 		return err
 	}
 	from := restored.Start
-	if j.readsEarlierGeneration() {
-		current, err := j.own.Log(ctx)
+	newest, err := j.openLaterGeneration(ctx)
+	if err != nil {
+		return err
+	}
+	if newest != nil {
+		histories, err := newest.Owners(ctx)
+		if err != nil {
+			return err
+		}
+		current, err := newest.Log(ctx)
 		if err != nil {
 			return err
 		}
@@ -215,7 +221,7 @@ func (j *job) countUndone(ctx context.Context, restored wal.Report) error {
 		}
 		if related {
 			log = current
-			req.Counted = &admin.CountedLog{Histories: j.ownHistories, Fork: from}
+			req.Counted = &admin.CountedLog{Histories: histories, Fork: from}
 		}
 	}
 	if req.ToLSN == 0 && req.Counted == nil { // the nodes count what follows a time
@@ -230,12 +236,32 @@ func (j *job) countUndone(ctx context.Context, restored wal.Report) error {
 	})
 }
 
-// readsEarlierGeneration reports whether the source is a replaced generation of the group's own
-// archive.
-func (j *job) readsEarlierGeneration() bool {
-	own := OwnArchive(j.config)
-	return j.own != nil && j.source.URL == own.URL && j.source.Cluster == own.Cluster &&
-		j.copy.Archive.Generation() < j.own.Generation()
+// openLaterGeneration returns the newest generation that has replaced the restored one, or nil. The
+// source may be a copy of the group's own archive under any URL, so histories are compared.
+func (j *job) openLaterGeneration(ctx context.Context) (*archive.Archive, error) {
+	if restored := j.copy.Archive.Generation(); j.own != nil && restored < j.own.Generation() {
+		o := OwnArchive(j.config)
+		o.ReadOnly, o.Generation = true, restored
+		if (o.URL == j.source.URL && o.Cluster == j.source.Cluster) || j.isSource(ctx, o) {
+			return j.own, nil
+		}
+	}
+	if superseded, err := j.copy.Archive.Superseded(ctx); !superseded || err != nil {
+		return nil, err
+	}
+	o := j.source
+	o.ReadOnly, o.Generation = true, 0
+	return archive.Open(ctx, o)
+}
+
+// isSource reports whether an archive is known to have the restored history.
+func (j *job) isSource(ctx context.Context, o archive.Options) bool {
+	ar, err := archive.Open(ctx, o)
+	if err != nil {
+		return false
+	}
+	ids, _ := ar.Owners(ctx)
+	return slices.ContainsFunc(ids, func(id string) bool { return slices.Contains(j.record.Request.Source, id) })
 }
 
 // withScratch calls fn with a directory that no node reads, and then leaves no trace of it.

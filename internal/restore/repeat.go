@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"repld/internal/operate/admin"
@@ -52,6 +53,12 @@ func (g *runningGroup) findEarlierRun(ctx context.Context) error {
 				"differently; to lose all writes since then, add --discard %s",
 			g.config.Group, last.Asked.UTC().Format(time.RFC3339), last.History)
 	case alreadyDone:
+	}
+	if kept := last.Logins.Kept; g.o.FormerUsers && len(kept) > 0 {
+		return admin.ConsentErrorf(admin.Consents{Discard: []string{last.History}},
+			"group %s was restored to this target at %s, but has kept the later changes of %s; change them "+
+				"with replctl user, or, to restore again and lose all writes since then, add --discard %s",
+			g.config.Group, last.Asked.UTC().Format(time.RFC3339), strings.Join(kept, ", "), last.History)
 	}
 	return g.setEarlierRun(last)
 }

@@ -1,8 +1,11 @@
 package restore
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 )
 
@@ -11,6 +14,14 @@ func (j *job) refusesCopiedUsers() bool {
 	// On a witness of a shard, only the process has the settings for clients.
 	removes := j.config.Client.RemoveCopied || j.o.Process.Client.RemoveCopied
 	return removes && j.source.Cluster != j.config.Cluster && !j.o.KeepUsers
+}
+
+// affectedUsers returns the users that some rows define, or whose lines in an ACL file they override.
+func affectedUsers(rows map[string]string) []string {
+	overrides := layout.ParseOverrides(rows[layout.OverridesUser])
+	maps.DeleteFunc(overrides, func(_ string, fromFile bool) bool { return !fromFile })
+	users := layout.UserChanges{}.ApplyTo(rows)
+	return union(slices.Sorted(maps.Keys(users)), slices.Sorted(maps.Keys(overrides)))
 }
 
 // checkCopiedUsers refuses to put the users of another cluster in place of the group's own.

@@ -48,3 +48,11 @@ func TestOverriddenLinesAreNotListedAsLogins(t *testing.T) {
 		t.Errorf("got %q, want %q", r.out.FileUsers, want)
 	}
 }
+
+// A removal in another cluster would lock out this one's user of the same name.
+func TestRemovedFileUserCountsAsCopied(t *testing.T) {
+	rows := map[string]string{"billing": "on", layout.OverridesUser: "off &billing &session ~report"}
+	if got := affectedUsers(rows); !slices.Equal(got, []string{"billing", "report"}) {
+		t.Errorf("got %q", got)
+	}
+}

@@ -264,5 +264,9 @@ func (a *Authority) List(context.Context, admin.None, func(admin.Event)) (admin.
 		return admin.UsersResult{}, err
 	}
 	users, _ := splitRows(set.Users)
-	return admin.UsersResult{Users: sortedUsers(users), InFile: slices.Sorted(maps.Keys(a.o.Sessions.FileUsers()))}, nil
+	inForce, overridden := a.o.Sessions.FileLines()
+	return admin.UsersResult{
+		Users: sortedUsers(users), InFile: slices.Sorted(maps.Keys(inForce)),
+		Overridden: slices.Sorted(maps.Keys(overridden)),
+	}, nil
 }

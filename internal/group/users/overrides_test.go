@@ -97,6 +97,11 @@ var modelEvents = map[string]func(*world){
 		w.change(admin.UserChange{Delete: true, UseFile: true, EvenIfHidden: true})
 		w.recorded = false
 	},
+	"import what is stored": func(w *world) {
+		if rules := w.rows["app"]; rules != "" && w.line != "" {
+			w.change(admin.UserChange{Rules: strings.Fields("reset " + rules), EvenIfHidden: true})
+		}
+	},
 	"query":           func(w *world) { w.change(admin.UserChange{MustExist: true, EvenIfHidden: true}) },
 	"add the line":    func(w *world) { w.line = "line" },
 	"remove the line": func(w *world) { w.line = "" },

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -58,7 +59,9 @@ func (d *daemon) reload(all *config.Config) (failed error) {
 	}
 	if d.data != nil {
 		if users != nil && before.Client.ACL != "" {
-			d.logger.Info("users reloaded", "file", now.Client.ACLFile, "connections_closed", d.data.SetACL(users))
+			var closed int
+			closed, failed = d.data.SetACL(users)
+			d.logger.Info("users reloaded", "file", now.Client.ACLFile, "connections_closed", closed)
 		}
 		limits := node.Limits{
 			Clients:  d.maxClients(now),
@@ -68,7 +71,7 @@ func (d *daemon) reload(all *config.Config) (failed error) {
 			Size:     group.SizeLimit(now.Limits, now.Evict),
 		}
 		if err := d.data.SetLimits(limits); err != nil {
-			failed = fmt.Errorf("client limits: %w", err)
+			failed = errors.Join(failed, fmt.Errorf("client limits: %w", err))
 		}
 	}
 	if now.Limits.Processors != before.Limits.Processors {

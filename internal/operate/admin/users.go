@@ -22,6 +22,8 @@ type UsersResult struct {
 	// InFile names the users of the active's ACL file that the group has not overridden. They hide
 	// replicated users of the same name.
 	InFile []string `json:"in_file,omitempty"`
+	// Overridden names the other users of that file.
+	Overridden []string `json:"overridden,omitempty"`
 }
 
 // ChangeUsersRequest changes replicated users. Either all changes are made, or none.

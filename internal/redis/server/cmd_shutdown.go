@@ -36,6 +36,8 @@ func cmdShutdown(c *call) error {
 		return c.Fail("ERR No shutdown in progress.")
 	case c.s.srv.opts.OnShutdown == nil:
 		return c.Fail("ERR SHUTDOWN is disabled here: stop the service instead")
+	case save && !force && c.s.srv.opts.Saves == nil:
+		return c.Fail(noSaves)
 	}
 	if saver := c.s.srv.opts.Saves; saver != nil {
 		mode := saves.SaveIfConfigured

@@ -321,6 +321,7 @@ func TestShutdownCommand(t *testing.T) {
 	asked := make(chan struct{})
 	_, path := startServer(t, Options{Backend: newFake(t), OnShutdown: func() { close(asked) }})
 	p := dial(t, path)
+	expect(t, p.pipeline("SHUTDOWN SAVE"), "-"+noSaves)
 	p.send(encode("SHUTDOWN", "NOSAVE"))
 	p.expectClosed()
 	<-asked

@@ -88,10 +88,11 @@ func (c *comparison) logins(source, target protocol.GroupState) {
 	for _, name := range target.Logins.File {
 		switch {
 		case slices.Contains(source.Logins.File, name):
+		case source.Service != nil && slices.Contains(source.Service.Overridden, name):
 		case source.Service != nil && slices.Contains(source.Service.ReplicatedUsers, name):
-			c.notef("the ACL file of %[1]s hides the replicated user %[2]s, unless this release has "+
-				"changed that user: remove its line on each node of %[1]s, and reload",
-				c.to, name)
+			text := fmt.Sprintf("the ACL file of %[1]s hides the replicated user %[2]s: "+
+				"remove its line on each node of %[1]s, and reload", c.to, name)
+			c.add(protocol.Difference{Text: text, RisksAccess: true})
 		default:
 			c.notef(onlyIn, name, c.to, c.from)
 		}

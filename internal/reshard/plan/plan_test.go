@@ -171,3 +171,18 @@ func TestSilentSourceIsARisk(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+// R43: release 0.9.0 has rotated app without recording it, and the saved folder has the old line.
+func TestLineThatRevivesAPasswordIsARisk(t *testing.T) {
+	for _, overridden := range [][]string{nil, {"app"}} {
+		s := twoToFour()
+		for i := range s.Sources {
+			s.Sources[i].Service = &protocol.Service{ReplicatedUsers: []string{"app"}, Overridden: overridden}
+		}
+		s.Targets[0].Logins.File = []string{"app"}
+		found := Differences(s)
+		if isRisk := len(found) == 1 && found[0].RisksAccess; isRisk != (overridden == nil) || len(found) > 1 {
+			t.Errorf("with the overrides %q: %+v", overridden, found)
+		}
+	}
+}

@@ -145,7 +145,7 @@ func (f *Facts) CheckKeptUsers(file ACLFile) error {
 	}
 	for history, end := range f.Seen {
 		isLater := end.Ahead(f.End) && end.Ahead(f.Archived.End) && end.Ahead(best.End)
-		if f.Uncounted != "" && f.isCounted(history) && isLater {
+		if f.Uncounted != "" && (f.isSource(history) || f.isCounted(history)) && isLater {
 			fact := "no node has the newest users, and the archived log does not lead to them: " + f.Uncounted
 			remedy := "to keep them, restore with --latest first, and then to this target; or, " + former
 			return refusal(f.Group, ReasonUsersUnknown, fact, remedy, nil)
