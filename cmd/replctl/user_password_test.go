@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -53,14 +54,17 @@ func TestRotateRemovesOrNamesOverriddenLines(t *testing.T) {
 		return admin.ChangeUsersResult{Nodes: nodes}, nil
 	})
 	var removed []string
-	admin.FileUser.Handle(api, func(_ context.Context, req admin.FileUserRequest, _ func(admin.Event),
+	remove := func(_ context.Context, req admin.FileUserRequest, _ func(admin.Event),
 	) (none admin.FileUserResult, _ error) {
 		if req.Node == "b" {
 			return none, errors.New("read-only")
 		}
 		removed = append(removed, req.Node)
 		return none, nil
-	})
+	}
+	mux := http.NewServeMux()
+	mux.Handle("/", api)
+	mux.Handle(admin.FileUser.Path, admin.FileUser.ResultHandler(admin.Options{}, remove))
 	for _, c := range []struct {
 		partial bool
 		removed []string
@@ -68,7 +72,7 @@ func TestRotateRemovesOrNamesOverriddenLines(t *testing.T) {
 	}{{true, nil, "on a, b still has"}, {false, []string{"a"}, "on b still has"}} {
 		var r rotation
 		r.User, r.Partial = "app", c.partial
-		r.Groups = []admin.Group{{Client: admin.NewClientOver("a", handlerTransport{api})}}
+		r.Groups = []admin.Group{{Client: admin.NewClientOver("a", handlerTransport{mux})}}
 		var out strings.Builder
 		err := newApp(ioStreams{out: io.Discard, err: &out}).beginRotation(t.Context(), r)
 		if err != nil || !slices.Equal(removed, c.removed) || !strings.Contains(out.String(), c.warning) {

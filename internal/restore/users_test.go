@@ -56,3 +56,20 @@ func TestRemovedFileUserCountsAsCopied(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// R43: the later changes of users are in the newest generation, however the source is named.
+func TestLaterGenerationIsFoundUnderAnyURL(t *testing.T) {
+	offSite, log := t.TempDir(), eightRecords(t)
+	first := log.Archive(offSite, log.Frames...)
+	must(t, first.ClaimForHistory(t.Context(), "FIRST"))
+	_, err := first.BeginGeneration(t.Context(), "SECOND")
+	must(t, err)
+	c := &config.Config{Cluster: "shop", Group: "default"}
+	o := Options{Process: c, FS: vfs.NewMem()}
+	o.From, o.Generation = "file://"+offSite, 1
+	j := o.newJob(c)
+	j.copy.Archive = first
+	if newest, err := j.openLaterGeneration(t.Context()); err != nil || newest == nil || newest.Generation() != 2 {
+		t.Errorf("got %v, %v", newest, err)
+	}
+}
