@@ -79,7 +79,7 @@
 //	clean                       clean-shutdown marker: the log ends at this position
 //	intent                      a truncation or reset is in progress; recovery redoes it
 //	doubt                       a truncated tail may have contained durable records
-//	newest                      the last segment that has been begun, unless clean exists; optional
+//	newest                      the last segment that has been begun, until a clean shutdown
 //	epochs                      epoch boundaries in the trimmed part of the log
 //	epochs-full                 epoch boundaries up to the last full segment; optional
 //	*.tmp                       incomplete file

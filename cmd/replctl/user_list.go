@@ -266,7 +266,7 @@ func readUserFile(path string) (changes []admin.UserChange, err error) {
 			return nil, usageError("%s: line %d: expected: user NAME RULE...", path, i+1)
 		case slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Name == words[1] }):
 			return nil, usageError("%s: line %d: user %s is defined twice", path, i+1, words[1])
-		case words[1] != "default" && words[1] != layout.OverridesUser: // release 0.9.0 exports that row
+		case words[1] != "default" && words[1] != layout.OverridesUser: // 0.9.0 exports that row
 			if err := acl.CheckRules(words[2:]); err != nil {
 				return nil, usageError("%s: line %d: %v", path, i+1, err)
 			}

@@ -12,7 +12,6 @@ import (
 	"repld/internal/kv/layout"
 	"repld/internal/operate/aclfile"
 	"repld/internal/operate/admin"
-	"repld/internal/redis/acl"
 	"repld/internal/restore/builder"
 	"repld/internal/restore/copies"
 )
@@ -208,7 +207,8 @@ func (r *stoppedRun) listUsers(path string, logins admin.LoginChanges, content r
 	overrides := layout.ParseOverrides(content.UserRows[layout.OverridesUser])
 	inForce := slices.DeleteFunc(file.Users(), func(name string) bool {
 		_, overridden := overrides[name]
-		return overridden && !acl.IsOperator(name, slices.Contains(file.Users(), "default"))
+		isOperator := name == "operator" && slices.Contains(file.Users(), "default") // see acl.Overrides
+		return overridden && !isOperator
 	})
 	out.FileUsers = slices.DeleteFunc(union(out.FileUsers, inForce), archived)
 	remains := func(name string) bool { return !slices.Contains(logins.Ended, name) }

@@ -16,7 +16,7 @@ func (j *job) refusesCopiedUsers() bool {
 	return removes && j.source.Cluster != j.config.Cluster && !j.o.KeepUsers
 }
 
-// affectedUsers returns the users that some rows define, or whose lines in an ACL file they override.
+// affectedUsers returns the users that some rows define, or whose ACL lines they override.
 func affectedUsers(rows map[string]string) []string {
 	overrides := layout.ParseOverrides(rows[layout.OverridesUser])
 	maps.DeleteFunc(overrides, func(_ string, fromFile bool) bool { return !fromFile })

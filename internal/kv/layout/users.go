@@ -21,8 +21,8 @@ const SectionUser = 'u'
 // longer count. It is no user, but has the form of a disabled one for release 0.9.0.
 const OverridesUser = "repld:overrides"
 
-// ParseOverrides returns the names in the rules of [OverridesUser], and for each whether an ACL file
-// may have defined it.
+// ParseOverrides returns the names in the rules of [OverridesUser], and for each whether an ACL
+// file may have defined it.
 func ParseOverrides(rules string) map[string]bool {
 	names := map[string]bool{}
 	for word := range strings.FieldsSeq(rules) {
