@@ -207,7 +207,8 @@ func (r *stoppedRun) listUsers(path string, logins admin.LoginChanges, content r
 	overrides := layout.ParseOverrides(content.UserRows[layout.OverridesUser])
 	inForce := slices.DeleteFunc(file.Users(), func(name string) bool {
 		_, overridden := overrides[name]
-		isOperator := name == "operator" && slices.Contains(file.Users(), "default") // see acl.Overrides
+		// The operator's line always holds.
+		isOperator := name == "operator" && slices.Contains(file.Users(), "default")
 		return overridden && !isOperator
 	})
 	out.FileUsers = slices.DeleteFunc(union(out.FileUsers, inForce), archived)

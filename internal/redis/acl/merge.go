@@ -10,19 +10,15 @@ type Overrides struct {
 	Unknown bool
 }
 
-// IsOperator reports whether a line of an ACL file is the operator's. That is the user default, and
-// where the file defines that one for applications, also the user operator.
-func IsOperator(name string, fileHasDefault bool) bool {
-	return name == "default" || (name == "operator" && fileHasDefault)
-}
-
-// InForce reports whether file has a line that decides who logs in under a name. The operator's
-// line always does, as the way back in. file may be nil.
+// InForce reports whether file has a line that decides who logs in under a name. file may be nil.
+//
+// The operator's line always does, as the way back in. That is the user default, and where the file
+// defines that one for applications, also the user operator.
 func (o Overrides) InForce(file *List, name string) bool {
 	if file.Get(name) == nil {
 		return false
 	}
-	if IsOperator(name, file.Get("default") != nil) {
+	if name == "default" || (name == "operator" && file.Get("default") != nil) {
 		return true
 	}
 	_, overridden := slices.BinarySearch(o.Names, name)

@@ -323,7 +323,8 @@ func (r *restorer) explainNoBase(earliest []archive.Backup) string {
 			b.RecoveryTime().UTC().Format(time.RFC3339Nano), b.Position.LSN, b.Position.Epoch)
 	}
 	if b := earliest[0]; b.IsManual() { // the log after it may have expired
-		return fmt.Sprintf(" (run replctl backup check; the earliest backup needs no log with --to-lsn %d)", b.Position.LSN)
+		return fmt.Sprintf(" (run replctl backup check; the earliest backup needs no log with --to-lsn %d)",
+			b.Position.LSN)
 	}
 	return " (run replctl backup check)"
 }
