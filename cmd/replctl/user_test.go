@@ -1,10 +1,13 @@
 package main
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"repld/internal/operate/admin"
 )
 
 func TestPermissionRules(t *testing.T) {
@@ -34,5 +37,51 @@ func TestReadUserFile(t *testing.T) {
 		if (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "sekrit")) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
+	}
+}
+
+// An active of release 0.9.0 lists that row, and would let --prune delete it.
+func TestOverridesRowIsNoUser(t *testing.T) {
+	api := admin.NewServer(admin.Options{Active: func() bool { return true }})
+	admin.ListUsers.Handle(api, func(context.Context, admin.None, func(admin.Event)) (admin.UsersResult, error) {
+		return admin.UsersResult{Users: []admin.User{{Name: "repld:overrides", Rules: "off ~app"}}}, nil
+	})
+	path := filepath.Join(t.TempDir(), "users")
+	if err := os.WriteFile(path, []byte("user app on\nuser repld:overrides off ~app\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	changes, err := readUserFile(path)
+	if err == nil {
+		groups := []admin.Group{{Client: admin.NewClientOver("a", handlerTransport{api})}}
+		changes, err = withOthersDeleted(t.Context(), groups, changes)
+	}
+	if err != nil || len(changes) != 1 || changes[0].Name != "app" {
+		t.Errorf("%+v, %v", changes, err)
+	}
+}
+
+// R43: a new group shares the ACL file, in which report still has its line.
+func TestRemovalOfAFileUserReachesOtherGroups(t *testing.T) {
+	group := func(users admin.UsersResult) admin.Group {
+		api := admin.NewServer(admin.Options{Active: func() bool { return true }})
+		admin.ListUsers.Handle(api, func(context.Context, admin.None, func(admin.Event)) (admin.UsersResult, error) {
+			return users, nil
+		})
+		return admin.Group{Client: admin.NewClientOver("a", handlerTransport{api})}
+	}
+	app := []admin.User{{Name: "app", Rules: "on"}}
+	old := group(admin.UsersResult{Users: app, Overridden: []string{"app", "report"}})
+	added := group(admin.UsersResult{Users: app, InFile: []string{"report"}})
+	if l, err := listUsers(t.Context(), []admin.Group{old, added}); err != nil || len(l.Differing) != 1 {
+		t.Errorf("the groups differ in %q: %v", l.Differing, err)
+	}
+	l, _ := listUsers(t.Context(), []admin.Group{old})
+	path := filepath.Join(t.TempDir(), "users")
+	if err := os.WriteFile(path, l.exportText(), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	changes, err := readUserFile(path)
+	if err != nil || len(changes) != 2 || changes[0].Delete || !changes[1].Delete || changes[1].Name != "report" {
+		t.Errorf("%+v, %v", changes, err)
 	}
 }

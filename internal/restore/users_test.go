@@ -1,11 +1,17 @@
 package restore
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/group/restore/rules"
+	"repld/internal/kv/layout"
+	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
 )
 
@@ -29,5 +35,41 @@ func TestUsersOfAnotherClusterNeedConsent(t *testing.T) {
 		} else if tc.refused && !strings.Contains(err.Error(), "stop all nodes of staging") {
 			t.Errorf("%s: no steps for a refresh: %v", name, err)
 		}
+	}
+}
+
+func TestOverriddenLinesAreNotListedAsLogins(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "users.acl")
+	must(t, os.WriteFile(path, []byte("user app on\nuser default on\nuser operator on\nuser report on\n"), 0o600))
+	content := rules.Content{}.With(layout.UserChanges{layout.OverridesUser: "off ~operator ~report"})
+	var r stoppedRun
+	must(t, r.listUsers(path, admin.LoginChanges{}, content))
+	if want := []string{"app", "default", "operator"}; !slices.Equal(r.out.FileUsers, want) {
+		t.Errorf("got %q, want %q", r.out.FileUsers, want)
+	}
+}
+
+// A removal in another cluster would lock out this one's user of the same name.
+func TestRemovedFileUserCountsAsCopied(t *testing.T) {
+	rows := map[string]string{"billing": "on", layout.OverridesUser: "off &billing &session ~report"}
+	if got := affectedUsers(rows); !slices.Equal(got, []string{"billing", "report"}) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// R43: the later changes of users are in the newest generation, however the source is named.
+func TestLaterGenerationIsFoundUnderAnyURL(t *testing.T) {
+	offSite, log := t.TempDir(), eightRecords(t)
+	first := log.Archive(offSite, log.Frames...)
+	must(t, first.ClaimForHistory(t.Context(), "FIRST"))
+	_, err := first.BeginGeneration(t.Context(), "SECOND")
+	must(t, err)
+	c := &config.Config{Cluster: "shop", Group: "default"}
+	o := Options{Process: c, FS: vfs.NewMem()}
+	o.From, o.Generation = "file://"+offSite, 1
+	j := o.newJob(c)
+	j.copy.Archive = first
+	if newest, err := j.openLaterGeneration(t.Context()); err != nil || newest == nil || newest.Generation() != 2 {
+		t.Errorf("got %v, %v", newest, err)
 	}
 }

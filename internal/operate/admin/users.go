@@ -22,6 +22,8 @@ type UsersResult struct {
 	// InFile names the users of the active's ACL file that the group has not overridden. They hide
 	// replicated users of the same name.
 	InFile []string `json:"in_file,omitempty"`
+	// Overridden names the other users of that file.
+	Overridden []string `json:"overridden,omitempty"`
 }
 
 // ChangeUsersRequest changes replicated users. Either all changes are made, or none.
@@ -75,6 +77,8 @@ type NodeUsers struct {
 	Off bool `json:"off,omitempty"`
 	// InFile names the users that the node takes from its ACL file instead.
 	InFile []string `json:"in_file,omitempty"`
+	// Overridden names the users whose lines are still in that file, but have no effect.
+	Overridden []string `json:"overridden,omitempty"`
 	// Logins counts the open connections by user and by the hash of their password.
 	Logins map[string]map[string]int `json:"logins,omitempty"`
 }
