@@ -315,8 +315,8 @@ func (g *Group) Setting(name string) (value string, ok bool) {
 	return value, ok && err == nil
 }
 
-// awaitedSalvage returns [admin.NodeStatus.AwaitedSalvage].
-func (g *Group) awaitedSalvage() string {
+// AwaitedSalvage returns [admin.NodeStatus.AwaitedSalvage].
+func (g *Group) AwaitedSalvage() string {
 	st, err := g.State.Acquire()
 	if err != nil {
 		return ""

@@ -92,7 +92,7 @@ func (g *builder) bindReporter() {
 		Load:              g.node.Load,
 		ResidentMemory:    g.node.ResidentMemory,
 		History:           new(api.LoadHistory),
-		AwaitedSalvage:    g.awaitedSalvage,
+		AwaitedSalvage:    g.AwaitedSalvage,
 		SalvageLog:        g.Salvage.LogStatus,
 		Unacknowledged:    func(d wal.Diverged) bool { return g.node.Origin.Unacknowledged(g.Log, d) },
 		Backlogs:          g.jobs.Backlogs,

@@ -7,11 +7,19 @@ func (t *Txn) AllowWhileFrozen() { t.whileFrozen = true }
 // AllowedWhileFrozen reports whether [Txn.AllowWhileFrozen] was called.
 func (t *Txn) AllowedWhileFrozen() bool { return t.whileFrozen }
 
-// MarkSalvage admits the record although clients are refused until a salvage has ended.
-func (t *Txn) MarkSalvage() { t.isSalvage = true }
+// GuardData sets the function behind [Txn.CheckDataWrite], until the record ends.
+func (t *Txn) GuardData(check func(Settings) error) { t.checkData = check }
 
-// IsSalvage reports whether [Txn.MarkSalvage] was called.
-func (t *Txn) IsSalvage() bool { return t.isSalvage }
+// MarkSalvage admits the record although clients are refused until a salvage has ended.
+func (t *Txn) MarkSalvage() { t.checkData = nil }
+
+// CheckDataWrite returns why the record may not change data, or nil.
+func (t *Txn) CheckDataWrite() error {
+	if t.checkData == nil {
+		return nil
+	}
+	return t.checkData(t)
+}
 
 // ChangesData reports whether the record changes a key, a database or a function library, as
 // opposed to users, settings, scripts and saved replies.

@@ -96,7 +96,7 @@ type Txn struct {
 	reserve     func(bytes int) error // see LimitMemory
 	largestRow  int                   // see reserveMemory
 	whileFrozen bool                  // see AllowWhileFrozen
-	isSalvage   bool                  // see MarkSalvage
+	checkData   func(Settings) error  // see GuardData
 	libraries   bool                  // the record changes a function library
 	taking      bool                  // see SetTaking
 	linearized  bool                  // see LinearizeExpiry
@@ -113,7 +113,9 @@ type change struct {
 	stale   bool // the deleted key had already expired
 	created bool // the key did not exist before the record
 	newTTL  bool // the key had no TTL before the record
-	loss    layout.Loss
+
+	loss        layout.Loss
+	repeatsLoss bool // see Txn.RepeatLoss
 }
 
 // pointTo makes the change refer to its operation in the payload.
@@ -430,7 +432,8 @@ func (t *Txn) Abort() {
 
 func (t *Txn) end() {
 	t.open, t.sweeps, t.whileFrozen = false, false, false
-	t.taking, t.isSalvage, t.libraries = false, false, false
+	t.taking, t.libraries = false, false
+	t.checkData = nil
 	clear(t.appendHooks)
 	t.appendHooks = t.appendHooks[:0]
 	t.payload.Reset(nil)

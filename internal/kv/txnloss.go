@@ -22,6 +22,15 @@ func (t *Txn) MarkReplaced(key []byte) {
 	}
 }
 
+// RepeatLoss sets what the record says of a key that it has just written or deleted. It is for a
+// write that repeats other records, whose commands have decided that.
+func (t *Txn) RepeatLoss(key []byte, loss layout.Loss) {
+	if c := t.changeOf(t.metaRow(key)); c != nil {
+		c.loss, c.repeatsLoss = loss, true
+		t.formatV2 = t.formatV2 || loss != 0
+	}
+}
+
 func (t *Txn) markRemoval(row []byte, loss layout.Loss) {
 	if t.taking {
 		loss = layout.LostToClient
@@ -46,6 +55,8 @@ func (t *Txn) changeOf(row []byte) *change {
 // dropsMoved is set, what was taken from it may have been deleted under another name.
 func (c *change) loggedLoss(dropsMoved bool) layout.Loss {
 	switch {
+	case c.repeatsLoss:
+		return c.loss
 	case c.created:
 		return 0
 	case c.loss != layout.LostToClient:

@@ -73,6 +73,10 @@ func (n *Node) reshardObstacles() (found []string) {
 	if n.importer.Unfinished() {
 		found = append(found, "an import or a hand-back is unfinished; see replctl import --status")
 	}
+	// The new cluster would accept writes without the undone ones, and could not salvage them.
+	if why := n.group.AwaitedSalvage(); why != "" {
+		found = append(found, why)
+	}
 	if _, err := n.importSlots(); err != nil {
 		found = append(found, err.Error())
 	}

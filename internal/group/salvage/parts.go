@@ -14,6 +14,7 @@ import (
 	"repld/internal/base/spill"
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/wal"
 )
@@ -202,7 +203,7 @@ func (f *partFile) add(streams []*spill.Stream, r partRecord) error {
 		if f.pieces[part] == nil {
 			p := r
 			p.Record = keychange.Record{Databases: r.Databases}
-			p.Origin.Computed = r.Origin.Computed
+			p.Origin = layout.Origin{Computed: r.Origin.Computed, Expiry: r.Origin.Expiry}
 			f.pieces[part] = &p
 		}
 		return f.pieces[part]

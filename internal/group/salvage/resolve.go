@@ -163,6 +163,9 @@ func (s *job) resolve(t *kv.Txn, k *netEffect) (bool, error) {
 	}
 	replacement := *k
 	replacement.touched = false
+	if k.touched && k.current.Type != 0 {
+		replacement.loss |= layout.LostValue
+	}
 	return true, replacement.write(t)
 }
 

@@ -28,6 +28,7 @@ type netEffect struct {
 	assigned bool                 // the key has got its rows in the suffix
 	// shortened is set if the suffix removes a range from entry.Rows, whose rows it does not name.
 	shortened bool
+	loss      layout.Loss // by the deletions that are repeated
 
 	exceptions []excludedChange
 	computed   wal.LSN // of the last change that may have computed a string from the previous value
@@ -212,6 +213,7 @@ func (c *effectCollector) addRecord(lsn wal.LSN, changes keychange.Record) {
 			k.computed = lsn
 		}
 		k.lsn, k.expired = lsn, change.Expired
+		k.addLoss(change, changes.Origin)
 		k.basis = k.nextBasis
 		k.assigned = k.assigned || change.Assigned
 		k.expiredByMistake = change.Deleted && k.exceptedExpiry != 0 && change.OldExpireAt == k.exceptedExpiry

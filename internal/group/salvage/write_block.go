@@ -1,7 +1,6 @@
 package salvage
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -24,12 +23,20 @@ type WriteBlock struct {
 	isLifted bool // in this epoch, so that a write need not read the setting
 }
 
+// unknownRanges stands for the ranges of a setting that cannot be decoded. Writes then stay
+// refused until it is given up like any other range, which replaces the setting.
+const unknownRanges = "unknown-ranges"
+
 // read returns what the group awaits, and whether the state lacks some of that.
 func (b *WriteBlock) read(state kv.Settings) (_ rules.Awaited, isNew bool, _ error) {
-	value, _, readErr := state.Setting(rules.AwaitedSetting)
-	stored, err := rules.DecodeAwaited(value)
+	value, _, err := state.Setting(rules.AwaitedSetting)
+	stored, invalid := rules.DecodeAwaited(value)
+	if invalid != nil {
+		stored = rules.Awaited{Cluster: b.Cluster, History: b.Restore.History}
+		stored.Ranges = []admin.AwaitedRange{{Name: unknownRanges}}
+	}
 	awaited := stored.With(b.Cluster, b.Restore)
-	return awaited, awaited.History != "" && awaited.History != stored.History, cmp.Or(readErr, err)
+	return awaited, awaited.History != "" && awaited.History != stored.History, err
 }
 
 // BeginEpoch stores the ranges of a new restore, in a record that precedes those of clients.
@@ -42,13 +49,13 @@ func (b *WriteBlock) BeginEpoch(t *kv.Txn) error {
 	return t.StoreSetting(rules.AwaitedSetting, awaited.Encode())
 }
 
-// Check refuses a client's record that changes data while a salvage is awaited. Clients do not
-// retry the code MISCONF by themselves, and do not take it for a failover.
-func (b *WriteBlock) Check(t *kv.Txn) error {
-	if b.isLifted || t.IsSalvage() || !t.ChangesData() {
+// Check refuses a client's write while a salvage is awaited. It is called under the sequencer's
+// lock. Clients do not retry the code MISCONF by themselves, and do not take it for a failover.
+func (b *WriteBlock) Check(record kv.Settings) error {
+	if b.isLifted {
 		return nil
 	}
-	why, err := b.Describe(t)
+	why, err := b.Describe(record)
 	if b.isLifted = err == nil && why == ""; err != nil || b.isLifted {
 		return err
 	}
@@ -64,6 +71,11 @@ func (b *WriteBlock) Describe(state kv.Settings) (string, error) {
 	r := awaited.Ranges[0]
 	command := func(verb string) cmdline.Line {
 		return cmdline.Line{"replctl", "salvage", verb, b.Group + "/" + r.Name}
+	}
+	if r.Name == unknownRanges {
+		return fmt.Sprintf("the setting %s cannot be decoded, so a restore may have undone writes that are "+
+			"not salvaged; apply those of `replctl salvage list`, and then accept new ones with `%s`",
+			rules.AwaitedSetting, command("give-up")), nil
 	}
 	apply, how := command("apply"), "to reapply them, add --except for the mistake to"
 	if r.Except != "" {

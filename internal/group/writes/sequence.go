@@ -32,9 +32,12 @@ func (b *sequence) Record(now time.Time, fn func(*kv.Txn) error) error {
 		return b.err
 	}
 	t := b.s.mu.overlay.Begin(now)
+	if b.client || b.serving {
+		t.GuardData(b.s.CheckDataWrite)
+	}
 	err := evaluate(t, fn)
-	if err == nil && (b.client || b.serving) && b.s.CheckClientRecord != nil {
-		err = b.s.CheckClientRecord(t)
+	if err == nil && t.ChangesData() { // a command has asked already, but restore --keys has not
+		err = t.CheckDataWrite()
 	}
 	if err == nil {
 		err = b.checkSizeLimit(t)

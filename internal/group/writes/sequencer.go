@@ -24,8 +24,9 @@ import (
 type Sequencer struct {
 	// CheckRecord, if set before the first write, can refuse an evaluated record.
 	CheckRecord func(*kv.Txn) error
-	// CheckClientRecord is like CheckRecord, but only for the records of clients.
-	CheckClientRecord func(*kv.Txn) error
+	// CheckDataWrite, if set before the first write, can refuse the records of clients that change
+	// data or try to; see [kv.Txn.GuardData].
+	CheckDataWrite func(kv.Settings) error
 	// ExpiryAhead, if set before the first write, returns by how much the expiry clock is ahead of
 	// a clock that was set back; see [kv.ExpiryKeeper].
 	ExpiryAhead func() time.Duration

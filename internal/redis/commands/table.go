@@ -142,6 +142,7 @@ func (t *Table) Add(c *Command) {
 	if c.Takes || strings.HasPrefix(c.Specs, "RW access delete") {
 		c.Do = taking(c.Do)
 	}
+	c.guardData()
 	t.ByName[c.Name] = c
 	t.list = append(t.list, c)
 	if c.Module != nil && !slices.Contains(t.modules, c.Module) {
@@ -149,8 +150,25 @@ func (t *Table) Add(c *Command) {
 	}
 	for _, sub := range c.Subs {
 		sub.Module = c.Module
+		sub.guardData()
 		sub.Full, sub.specs = c.Name+"|"+sub.Name, parseSpecs(sub)
 		sub.Group, sub.Since = cmp.Or(sub.Group, c.Group), cmp.Or(sub.Since, c.Since)
+	}
+}
+
+// guardData makes a command that may write data ask before it runs. The effect does not decide:
+// after a rollback, a DEL may find no key, and the salvage would then reverse it (R37).
+func (c *Command) guardData() {
+	// Scripts, REPLD.ONCE and REPLD.RECEIPT write data only through other commands.
+	if !c.Has(Write) || c.Has(HideAccess) || c.wrappedAt() > 0 {
+		return
+	}
+	do := c.Do
+	c.Do = func(call *Call) error {
+		if err := call.Txn.CheckDataWrite(); err != nil {
+			return err
+		}
+		return do(call)
 	}
 }
 
@@ -235,15 +253,23 @@ func EqualFold(b []byte, lower string) bool {
 // It returns nil for a command that is unknown or has the wrong number of arguments.
 func (t *Table) Unwrap(cmd *Command, args [][]byte) (*Command, [][]byte) {
 	for cmd != nil && cmd.ArityOK(len(args)) {
-		switch cmd.Name {
-		case "repld.once":
-			args = args[3:]
-		case "repld.receipt":
-			args = args[1:]
-		default:
+		at := cmd.wrappedAt()
+		if at == 0 {
 			return cmd, args
 		}
+		args = args[at:]
 		cmd, _ = t.Lookup(args)
 	}
 	return nil, nil
+}
+
+// wrappedAt returns the index of the argument at which another command begins, or 0.
+func (c *Command) wrappedAt() int {
+	switch c.Name {
+	case "repld.once":
+		return 3
+	case "repld.receipt":
+		return 1
+	}
+	return 0
 }
