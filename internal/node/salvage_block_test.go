@@ -21,6 +21,12 @@ func afterRollback(_ string, o *Options) {
 	o.LastRestore = admin.Branch{History: "RESTORED", Awaits: []admin.AwaitedRange{{Name: "5-9-a"}}}
 }
 
+func (m *testNode) storeAwaited(value string) {
+	requireNoError(m.t, m.group.Seq.RunRestartable(m.t.Context(), func(seq backend.Sequence) error {
+		return seq.Record(time.Now(), func(t *kv.Txn) error { return t.StoreSetting(rules.AwaitedSetting, value) })
+	}))
+}
+
 // giveUpAsAdvised runs the command that a refusal names.
 func (m *testNode) giveUpAsAdvised(refusal string) {
 	m.t.Helper()
@@ -61,9 +67,7 @@ func TestUndecodableWaitCanBeGivenUp(t *testing.T) { bubble.Test(t, testUndecoda
 func testUndecodableWaitCanBeGivenUp(t *testing.T) {
 	nodes := startThreeNodes(t, afterRollback)
 	a := nodes.nodes["a"]
-	requireNoError(t, a.group.Seq.RunRestartable(t.Context(), func(seq backend.Sequence) error {
-		return seq.Record(time.Now(), func(x *kv.Txn) error { return x.StoreSetting(rules.AwaitedSetting, "{") })
-	}))
+	a.storeAwaited("{")
 	refusal := a.inlineClient().do("SET k 1")
 	if alarm := a.group.AwaitedSalvage(); alarm == "" || !strings.HasSuffix(refusal, alarm) {
 		t.Errorf("status has %q, and a client gets %q", alarm, refusal)
@@ -108,6 +112,39 @@ func TestSalvageRepeatsLosses(t *testing.T) {
 			if !slices.Equal(got, want) || restored != 2 {
 				n.t.Errorf("%d keys would return, with\n%q, want\n%q", restored, got, want)
 			}
+		},
+	}.run)
+}
+
+// R37: a client must not change a key that is held back, because it can still get its writes.
+func TestHeldKeysKeepWritesRefused(t *testing.T) {
+	bubble.Test(t, salvageCase{
+		before: "MSET user 5 next 0; SADD users 7; SET user:7 x; SET limiter 1; HSET pier n 1; RPUSH jobs a b",
+		suffix: `DEL user limiter; MULTI; INCR next; INCR user; EXEC;
+			MULTI; DEL user:7; SREM users 7; EXEC; MULTI; SET new:8 x; SADD users 8; EXEC;
+			DEL pier; MULTI; HINCRBY pier n 1; SET boat x; EXEC;
+			LMOVE jobs work LEFT LEFT; MULTI; LREM work 1 a; INCR user; EXEC;
+			MULTI; SET order x; INCR limiter; PEXPIRE limiter 100; EXEC; REPLD.ONCE pay 600000 INCR paid; sleep`,
+		except: "DEL [lpu]*[r7]", conflicts: "boat jobs limiter new:8 next pier user users",
+		want: "GET order = x; REPLD.ONCE pay 600000 INCR paid = :1; GET paid = 1",
+		then: func(c *cluster, req admin.SalvageRequest) {
+			n := c.nodes["c"]
+			awaited := rules.Awaited{Cluster: n.o.Cluster, Ranges: []admin.AwaitedRange{{Name: req.Name}}}
+			n.storeAwaited(awaited.Encode())
+			for key, how := range map[string]admin.Resolution{
+				"user": admin.ResolveAdd, "users": admin.ResolveReplace, "[bp]*": admin.ResolveKeep,
+			} {
+				if got := n.salvage(n.t, req); got.WritesRefused == "" {
+					n.t.Errorf("writes are accepted with %d keys held back", got.HeldBack)
+				}
+				one := req
+				one.Keys, one.Resolve = key, how
+				n.salvage(n.t, one)
+			}
+			if got := n.salvage(n.t, req); !got.WasAwaited || got.WritesRefused != "" {
+				n.t.Errorf("%+v", got)
+			}
+			n.inlineClient().runAll("MGET user next new:8 boat = 7 1 x x; HGET pier n = 1; LRANGE jobs 0 -1 = b")
 		},
 	}.run)
 }

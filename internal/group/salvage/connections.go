@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"repld/internal/kv/keychange"
 	"repld/internal/operate/admin"
@@ -18,6 +19,8 @@ import (
 type connections struct {
 	parents    map[uint64]uint64     // roots have none
 	components map[uint64]*component // by root
+	// besideSkipped has the keys that a record changes beside a skipped change, with its LSN.
+	besideSkipped map[uint64]wal.LSN
 }
 
 type component struct {
@@ -32,7 +35,9 @@ type component struct {
 func (c *component) isSmall() bool { return c != nil && c.keys <= salvageKeys }
 
 func newConnections() connections {
-	return connections{parents: map[uint64]uint64{}, components: map[uint64]*component{}}
+	return connections{
+		parents: map[uint64]uint64{}, components: map[uint64]*component{}, besideSkipped: map[uint64]wal.LSN{},
+	}
 }
 
 func (all connections) rootOf(h uint64) uint64 {
@@ -71,7 +76,6 @@ func (all connections) join(c *component, name keychange.Name) *component {
 	delete(all.components, other.root)
 	c.keys += other.keys
 	c.selected = c.selected || other.selected
-	c.obstacle = cmp.Or(c.obstacle, other.obstacle)
 	return c
 }
 
@@ -81,19 +85,17 @@ func (s *job) connect(lsn wal.LSN, changes keychange.Record) {
 		return
 	}
 	var c *component
-	skipsPart := len(changes.Databases) > 0
+	isSkipped := func(k *keychange.Key) bool { return !k.Expired && s.excludesKey(k) }
+	skipsPart := len(changes.Databases) > 0 || slices.ContainsFunc(changes.Keys, isSkipped)
 	for _, k := range changes.Keys {
-		switch {
-		case k.Expired: // no client has asked for that
-		case s.excludesKey(k):
-			skipsPart = true
-		default:
-			c = s.connections.join(c, k.Name)
-			c.selected = c.selected || s.selectsKey(k.Name)
+		if k.Expired || s.excludesKey(k) { // no client has asked for an expiry
+			continue
 		}
-	}
-	if c != nil && skipsPart && c.obstacle == "" {
-		c.obstacle = fmt.Sprintf("the skipped change at LSN %d", lsn)
+		c = s.connections.join(c, k.Name)
+		c.selected = c.selected || s.selectsKey(k.Name)
+		if skipsPart {
+			s.connections.besideSkipped[hashName(k.Name)] = lsn
+		}
 	}
 }
 
@@ -105,8 +107,11 @@ func (s *job) noteObstacles(keys linkedKeys) (found bool) {
 		if c == nil || c.obstacle != "" || k.verdict != admin.SalvageConflict || k.salvaged {
 			continue
 		}
+		if k.hasExpiredAnyway(s.now) { // no resolution could write it
+			continue
+		}
 		// Otherwise the protection of a key would be the reason for which holdBack lifts it.
-		if k.reason == reasonUnnamed && s.req.Resolve == admin.ResolveReplace {
+		if k.reason == reasonUnnamed && s.req.Resolve.WritesHeldKeys() {
 			continue
 		}
 		c.obstacle, found = fmt.Sprintf("%.200q, which is a conflict", k.Key), true
@@ -117,17 +122,29 @@ func (s *job) noteObstacles(keys linkedKeys) (found bool) {
 	return found
 }
 
-// holdBack turns the writes of a unit into conflicts if their component has an obstacle. With
-// --resolve replace, the operator asks for the selected keys all the same, and it returns true.
+// hasExpiredAnyway reports whether the key's changes are gone by a TTL that is not the mistake's.
+func (k *netEffect) hasExpiredAnyway(now time.Time) bool {
+	if k.expired {
+		return !k.expiredByMistake
+	}
+	return k.entry.Expired(now.UnixMilli()) && k.entry.ExpireAt != k.exceptedExpiry
+}
+
+// holdBack turns the writes of a unit into conflicts if their component has an obstacle, or one of
+// their records a skipped change. With --resolve replace or keep, the operator asks for the
+// selected keys all the same, and it returns true.
 func (s *job) holdBack(u linkedKeys) (isOverridden bool) {
 	for _, k := range u {
 		c := s.connections.of(k.Name)
 		deletes := k.verdict == admin.SalvageExpired && !k.touched && k.current.Type != 0
+		skipped := s.connections.besideSkipped[hashName(k.Name)]
 		switch {
-		case c == nil || c.obstacle == "" || (k.verdict != admin.SalvageApply && !deletes):
-		case s.req.Resolve == admin.ResolveReplace:
+		case c == nil || (c.obstacle == "" && skipped == 0) || (k.verdict != admin.SalvageApply && !deletes):
+		case s.req.Resolve == admin.ResolveReplace, s.req.Resolve == admin.ResolveKeep && skipped == 0:
 			// A deletion may be the mistake.
 			isOverridden = isOverridden || (!k.deleted() && !deletes)
+		case skipped != 0:
+			k.verdict, k.reason = admin.SalvageConflict, fmt.Sprintf(reasonBesideSkipped, skipped)
 		case s.phase != phaseTargets:
 			k.verdict, k.heldBack = admin.SalvageConflict, true
 			k.reason = "held back: transactions, scripts or moves connect it with " + c.obstacle

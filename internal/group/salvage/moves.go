@@ -56,6 +56,7 @@ func (s *job) prescanSuffix(ctx context.Context) (size int64, err error) {
 		}
 		s.noteSourcesAndTargets(changes.Keys)
 		s.connect(r.LSN, changes)
+		s.hasResults = s.hasResults || len(s.resultsOf(r)) > 0
 		halfExcepted := s.indirectExclusionFilter(changes.Keys)
 		for _, k := range changes.Keys {
 			// Without the mistake the key might still hold these rows, whatever follows.

@@ -49,7 +49,8 @@ func (s *job) noteSourcesAndTargets(keys []*keychange.Key) {
 // noteUnwrittenTargets adds the targets that are in conflict to s.unwritten.
 func (s *job) noteUnwrittenTargets(keys netEffects) {
 	for _, k := range keys {
-		isConflict := k.verdict == admin.SalvageConflict && !k.heldBack // with its sources
+		// A key is held back with its sources, and one that is resolved has what they have given.
+		isConflict := k.verdict == admin.SalvageConflict && !k.heldBack && !k.salvaged
 		if h := hashName(k.Name); isConflict && s.targets.has(k.Name) && s.unwritten[h] < k.lsn {
 			s.unwritten[h], s.newlyUnwritten = k.lsn, true
 		}

@@ -84,8 +84,8 @@ func writerOf(r wal.Record, end wal.Position) recordWriter {
 func checkResolution(req admin.SalvageRequest) error {
 	switch {
 	case req.Resolve == "":
-	case !req.Resolve.Combines() && req.Resolve != admin.ResolveReplace:
-		return admin.UsageErrorf("--resolve %s: want add, merge or replace", req.Resolve)
+	case !req.Resolve.Combines() && !req.Resolve.WritesHeldKeys():
+		return admin.UsageErrorf("--resolve %s: want add, merge, replace or keep", req.Resolve)
 	case req.Keys == "":
 		return admin.UsageErrorf("--resolve overwrites newer data: choose the keys with --keys")
 	}
@@ -110,7 +110,7 @@ func (s *job) protectRestoredValues(u linkedKeys) {
 // It reports whether it has dealt with the key.
 func (s *job) resolve(t *kv.Txn, k *netEffect) (bool, error) {
 	how := s.req.Resolve
-	if how == "" || !s.selectsKey(k.Name) {
+	if how == "" || how == admin.ResolveKeep || !s.selectsKey(k.Name) {
 		return false, nil
 	}
 	t.SelectDB(k.Database)

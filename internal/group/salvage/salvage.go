@@ -57,6 +57,8 @@ type job struct {
 	moves     []keyMove
 	libraries map[string]*libraryChange
 	flushes   bool // the suffix has a flush
+	// hasResults is set if it has a saved result of REPLD.ONCE that has not expired.
+	hasResults bool
 	// selectedBytes is the size of the records with a key that --keys selects.
 	selectedBytes int64
 
@@ -153,6 +155,9 @@ func (s *job) run(ctx context.Context) error {
 		}
 	}
 	if err := s.salvageLibraries(ctx); err != nil {
+		return err
+	}
+	if err := s.salvageResults(ctx); err != nil {
 		return err
 	}
 	if err := s.reportPartialTransactions(ctx); err != nil {

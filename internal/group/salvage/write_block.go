@@ -102,7 +102,9 @@ func (b *WriteBlock) lift(t *kv.Txn, names ...string) (bool, error) {
 // endWait lifts the block of the range if the job has dealt with all of its keys, and adds to the
 // result whether clients can write.
 func (s *job) endWait(ctx context.Context) error {
-	isWhole := s.req.GiveUp || (s.req.Apply && s.req.Keys == "*" && s.req.Resolve == "")
+	// A key that is held back can still get its writes, but not once a client has changed it. If it
+	// is a counter of ids, the client would also overwrite the others.
+	isWhole := s.req.GiveUp || (s.req.Apply && s.req.Keys == "*" && s.req.Resolve == "" && s.result.HeldBack == 0)
 	_, err := s.runTxn(ctx, func(t *kv.Txn) (err error) {
 		if isWhole {
 			s.result.WasAwaited, err = s.o.Block.lift(t, s.req.Name, wal.DivergedName(s.suffix.from, s.suffix.to))

@@ -1,6 +1,10 @@
 package layout
 
-import "fmt"
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+)
 
 // ParseCollectionHeader validates the header of a collection's meta row, and sets e.Rows and
 // e.FieldExpireAt from it.
@@ -25,6 +29,21 @@ func (e *Entry) ParseCollectionHeader(body []byte) (err error) {
 		e.FieldExpireAt, err = decodeFieldExpiry(rest)
 	}
 	return err
+}
+
+// LooksComputed reports whether a string may be the result of INCR, INCRBYFLOAT or PFADD.
+func (e Entry) LooksComputed() bool {
+	if e.Type != TypeString {
+		return false
+	}
+	_, err := strconv.ParseFloat(string(e.Value), 64)
+	return err == nil || bytes.HasPrefix(e.Value, []byte("HYLL"))
+}
+
+// MayAccumulate reports whether the writes that have created a value may change it if they are
+// repeated. They do not for text and for sets.
+func (e Entry) MayAccumulate() bool {
+	return e.LooksComputed() || !(e.Type.IsString() || e.Type == TypeSet)
 }
 
 // Type is the type of a key's value.

@@ -96,7 +96,12 @@ const (
 	ResolveMerge Resolution = "merge"
 	// ResolveAdd adds an undone counter to the present one.
 	ResolveAdd Resolution = "add"
+	// ResolveKeep leaves each conflict as it is, and writes the keys that it holds back.
+	ResolveKeep Resolution = "keep"
 )
+
+// WritesHeldKeys reports whether the resolution may apply a transaction in part.
+func (r Resolution) WritesHeldKeys() bool { return r == ResolveReplace || r == ResolveKeep }
 
 // Combines reports whether the resolution keeps the present value.
 func (r Resolution) Combines() bool { return r == ResolveMerge || r == ResolveAdd }

@@ -4,10 +4,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"repld/internal/operate/admin"
+	"repld/wal"
 )
 
 // AwaitedSetting is the name of the replicated setting that holds an [Awaited]. Release 0.9.0
@@ -78,9 +78,13 @@ func (f *Facts) Awaits(b admin.Branch) (ranges []admin.AwaitedRange) {
 	undone := (&decision{Facts: *f, branch: b}).undone()
 	earlier, _ := DecodeAwaited(undone.Awaited) // a node has written it
 	for _, r := range earlier.Without(b.Saved).Ranges {
-		_, end, _ := strings.Cut(r.Name, "-")
-		last, _, _ := strings.Cut(end, "-")
-		if lsn, _ := strconv.ParseUint(last, 10, 64); lsn > uint64(b.Fork) {
+		var first, last wal.LSN
+		_, _ = fmt.Sscanf(r.Name, "%d-%d-", &first, &last)
+		// The target is now inside the range, so its mistake is that of this restore.
+		if b.Discarded != nil && first <= b.Fork {
+			r.Except = b.Target.Before
+		}
+		if last > b.Fork {
 			ranges = append(ranges, r)
 		}
 	}

@@ -44,3 +44,15 @@ func TestRestoreKeepsEarlierWait(t *testing.T) {
 		}
 	}
 }
+
+// R37: the command for a range must not repeat the mistake to which a second restore has moved on.
+func TestLaterTargetReplacesTheMistake(t *testing.T) {
+	var f Facts
+	first := Awaited{Ranges: []admin.AwaitedRange{{Name: "5-9-a", Except: "DEL user:*"}}}
+	f.Archived.Awaited = first.Encode()
+	f.Machines = []Machine{{Node: "a"}}
+	b := admin.Branch{Fork: 6, Discarded: []string{"a"}, Target: admin.RestoreTarget{Before: "DEL cart:*"}}
+	if got := fmt.Sprint(f.Awaits(b)); got != "[{5-9-a DEL cart:*}]" {
+		t.Errorf("got %s", got)
+	}
+}
