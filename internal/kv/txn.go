@@ -99,6 +99,7 @@ type Txn struct {
 	checkData   func(Settings) error  // see GuardData
 	libraries   bool                  // the record changes a function library
 	taking      bool                  // see SetTaking
+	cutsMoved   bool                  // it deletes a value that it has renamed, or a part of one
 	linearized  bool                  // see LinearizeExpiry
 	renewed     []uint64              // see recordTTLRenewal
 }
@@ -116,6 +117,7 @@ type change struct {
 
 	loss        layout.Loss
 	repeatsLoss bool // see Txn.RepeatLoss
+	isMoved     bool // see Txn.markMoved
 }
 
 // pointTo makes the change refer to its operation in the payload.
@@ -432,7 +434,7 @@ func (t *Txn) Abort() {
 
 func (t *Txn) end() {
 	t.open, t.sweeps, t.whileFrozen = false, false, false
-	t.taking, t.libraries = false, false
+	t.taking, t.cutsMoved, t.libraries = false, false, false
 	t.checkData = nil
 	clear(t.appendHooks)
 	t.appendHooks = t.appendHooks[:0]

@@ -158,9 +158,11 @@ func (t *Txn) MoveToDB(key []byte, db int) error {
 	if err != nil || !present {
 		return err
 	}
-	if err := t.putMetaRow(layout.AppendKeyRow(nil, t.mapping[db], key), e.Type, e.Value, e.ExpireAt); err != nil {
+	to := layout.AppendKeyRow(nil, t.mapping[db], key)
+	if err := t.putMetaRow(to, e.Type, e.Value, e.ExpireAt); err != nil {
 		return err
 	}
+	t.markMoved(to)
 	if e.Rows != 0 {
 		// The row does not change, but shows readers of the log that the rows have moved.
 		defer t.SelectDB(t.SelectDB(db))

@@ -17,7 +17,7 @@ func (t *Txn) MarkCut(key []byte) { t.markRemoval(t.metaRow(key), layout.LostEle
 // had one.
 func (t *Txn) MarkReplaced(key []byte) {
 	if c := t.changeOf(t.metaRow(key)); c != nil {
-		c.loss |= layout.LostValue
+		t.lose(c, layout.LostValue)
 		t.formatV2 = true
 	}
 }
@@ -36,7 +36,19 @@ func (t *Txn) markRemoval(row []byte, loss layout.Loss) {
 		loss = layout.LostToClient
 	}
 	if c := t.changeOf(row); c != nil {
-		c.loss |= loss
+		t.lose(c, loss)
+	}
+}
+
+func (t *Txn) lose(c *change, loss layout.Loss) {
+	c.loss |= loss
+	t.cutsMoved = t.cutsMoved || (c.isMoved && loss != layout.LostToClient)
+}
+
+// markMoved notes that a row, which the record has just written, has the value of another key.
+func (t *Txn) markMoved(row []byte) {
+	if c := t.changeOf(row); c != nil {
+		c.isMoved = true
 	}
 }
 
@@ -67,12 +79,12 @@ func (c *change) loggedLoss(dropsMoved bool) layout.Loss {
 	return 0
 }
 
-// dropsMoved reports whether the record moves data and deletes a key that it has created, as
-// RENAME and UNLINK in one transaction do.
+// dropsMoved reports whether the record may delete data that it has moved: a renamed value or a
+// part of it, or a key that it has created, as LMOVE and DEL in one transaction do.
 func (t *Txn) dropsMoved() bool {
 	isSource := func(note []byte) bool { return note[0] == layout.NoteSource }
 	isDropped := func(c change) bool { return c.created && c.deleted && c.loss != layout.LostToClient }
-	return slices.ContainsFunc(t.origins, isSource) && slices.ContainsFunc(t.changes, isDropped)
+	return t.cutsMoved || (slices.ContainsFunc(t.origins, isSource) && slices.ContainsFunc(t.changes, isDropped))
 }
 
 // appendLossNotes appends the [layout.NoteLoss] of the record. It names keys only if they differ,

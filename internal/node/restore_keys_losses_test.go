@@ -50,13 +50,18 @@ func testRemovalsAreNamedUnlessTaken(t *testing.T) {
 			{hash, "HEXPIRE KEY 0 FIELDS 1 a"}, {hash, "MULTI; HDEL KEY a; HSET KEY c 1; SET other 1; EXEC"},
 			{zset, "ZREM KEY a"}, {zset, "ZREMRANGEBYSCORE KEY 0 1"}, {stream, "XDEL KEY 1"},
 			{stream, "XADD KEY MAXLEN 2 3 f v"}, {stream, "XTRIM KEY MINID 2"}, {stream, "XGROUP DESTROY KEY g"},
+			{stream + "; XREADGROUP GROUP g w STREAMS KEY >", "XGROUP DELCONSUMER KEY g w"},
+			{doc, "JSON.MERGE KEY $.a null"},
 			{doc, "JSON.DEL KEY $.a[0]"}, {doc, "JSON.CLEAR KEY $.a"}, {doc, "JSON.ARRTRIM KEY $.a 0 0"},
 		},
 		admin.KeyMissed: {
 			{text, "DEL KEY"}, {text, "EXPIRE KEY 0"}, {set, "SREM KEY a b"}, {list, "LTRIM KEY 1 0"},
 			{set, "MULTI; DEL KEY; SADD KEY a b c; EXEC"}, {set, "SINTERSTORE KEY KEY moved"},
 			{text, "SET from 1; RENAME from KEY"}, {list, "SET from 1; COPY from KEY REPLACE"},
-			{list, "MULTI; RENAME KEY trash; UNLINK trash; EXEC"},
+			{list, "MULTI; RENAME KEY trash; UNLINK trash; EXEC"}, {text, "BITOP NOT KEY KEY"},
+			{list + "; SET bin 1", "MULTI; RENAME KEY bin; UNLINK bin; EXEC"},
+			{list, "MULTI; RENAME KEY short; LTRIM short 0 0; EXEC"},
+			{"HSET KEY MANY", "RENAME KEY gc:1; RENAME gc:1 gc:2; UNLINK gc:2"},
 		},
 	}
 	a := startThreeNodes(t, nil).nodes["a"]
@@ -125,4 +130,29 @@ func testDeletionInStepsIsNamed(t *testing.T) {
 	a.expectKeys(req, admin.KeyCounts{Replaced: 1})
 	c.runAll("HLEN steps = :3")
 	a.expectKeys(a.keysBefore("DEL *", "*"), admin.KeyCounts{Returned: 2, Same: 1})
+}
+
+// R37: keys that clients use around a mistake are named, and no command for them loses data.
+func TestKeysInUseAroundMistake(t *testing.T) { bubble.Test(t, testKeysInUseAroundMistake) }
+func testKeysInUseAroundMistake(t *testing.T) {
+	a := startThreeNodes(t, nil).nodes["a"]
+	c := a.inlineClient()
+	c.runAll("INCR count; RPUSH queue x; SET text x; HSET again a 1 b 2; HSET steps a 1 b 2; RPUSH jobs x y")
+	before := a.logEnd().LSN
+	c.runAll(`HDEL steps a; DEL count queue text again steps; LMOVE jobs working LEFT LEFT; LREM working 1 x;
+		INCR count; RPUSH queue x; SET text x; HSET again c 3; HDEL again c`)
+	byHand, err := a.findKeys(admin.KeyTargetRequest{ToLSN: before}, "steps")
+	requireNoError(t, err)
+	a.expectKeys(byHand, admin.KeyCounts{Restored: 1})
+
+	want := admin.KeyCounts{
+		Restored: 2, Same: 1, Unrelated: 1, Returned: 1, Differs: 2, Missed: 1, Emptied: 1, Created: 1,
+	}
+	got := a.expectKeys(a.keysBefore("DEL *", "*"), want)
+	for _, k := range got.Listed {
+		if k.LSN != 0 {
+			t.Errorf("%s is to be set back to LSN %d", k.Name, k.LSN)
+		}
+	}
+	c.runAll("HLEN again = :2; HLEN steps = :2")
 }

@@ -47,7 +47,8 @@ func (s *Search) Scan(
 			"the first record that matches %q comes after --until or --through", t.Before)}
 	}
 	remedy := strings.Join(append(s.Unsearched(),
-		"search with replctl log grep", "an expiry or eviction never matches, and needs --to-time"), "; ")
+		"search with replctl log grep",
+		"a pop, a move or GETDEL matches only ANY", "an expiry or eviction never matches, and needs --to-time"), "; ")
 	return &admin.Error{Code: admin.CodeUsage, Reason: admin.ReasonNoMatch, Message: fmt.Sprintf(
 		"no record after LSN %d matches %q, up to the end of the log at LSN %d; %s",
 		max(start.LSN, t.After), t.Before, max(start.LSN, s.LSN), remedy)}

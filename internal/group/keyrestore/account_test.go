@@ -100,16 +100,21 @@ func (o oracle) isUndisturbed() bool {
 }
 
 // R37: in every history of a key, it is quiet only if it is as it would be without the mistake.
-// After a plain deletion it is quiet, and no element returns twice.
+// After a plain deletion it is quiet, and no element returns twice. The list stands for all
+// collections, because the rule reads only the notes of a record, and not the type of its keys.
 func TestAccountModel(t *testing.T) {
 	histories, quiet := 0, 0
 	for _, typ := range []kv.Type{kv.TypeString, kv.TypeList} {
 		for flags := range 16 {
 			s := setting{typ: typ, byName: flags&1 == 0, routine: flags&2 != 0, replace: flags&4 != 0}
 			s.isOld = flags&8 != 0
+			depth := testenv.Size(3, 4)
+			if !s.routine && !s.replace && !s.isOld {
+				depth = testenv.Size(3, 5) // with every flag, that takes minutes
+			}
 			for size := 0; size < 2 || (size == 2 && typ != kv.TypeString); size++ {
 				h := newHistory(t, s, size)
-				h.enumerate(testenv.Size(3, 4), earlier, func(isNamed bool) {
+				h.enumerate(depth, earlier, func(isNamed bool) {
 					if err := (oracle{h}).check(isNamed); err != nil {
 						t.Fatalf("%v: %v", h, err)
 					}

@@ -15,6 +15,7 @@ type fate struct {
 	Type    kv.Type // of its last write before the mistake removed it
 	Unsaved unsaved
 	Matched bool // its last write is a match
+	ByRun   bool // its last write is that of a run
 	Created bool // it was absent, and then written, before the mistake removed it
 
 	RemovedAt wal.LSN // by the mistake; 0 if that has not removed it
@@ -68,6 +69,9 @@ func (f *fate) regain(other layout.RestoreSource) {
 	// A run undoes only one deletion of a key.
 	isOnly := f.Losses&(lostAgain|lostElements) == 0 && !other.Undoes(f.RemovedAt)
 	if isFromBefore || (other.Undoes(f.LostAt) && isOnly) {
+		if isFromBefore && f.LostAt < f.RemovedAt { // the mistake's value is a part of that one
+			f.Returned, f.Losses = true, f.Losses&^mayBeTaken
+		}
 		f.Losses &^= lostInSeries | lostValue | lostElements | lostAgain
 		f.LostAt = 0
 	}

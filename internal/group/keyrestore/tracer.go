@@ -1,6 +1,7 @@
 package keyrestore
 
 import (
+	"cmp"
 	"slices"
 
 	"repld/internal/kv"
@@ -33,6 +34,7 @@ type tracer struct {
 	// outsideFlushes match, but are before the target or in another database, and no run has undone
 	// them. Their keys are not known.
 	outsideFlushes []wal.LSN
+	renames        keychange.Renames // from selected keys to others
 
 	// A flush names no keys, so a fate includes it only when it is read.
 	flushes   [kv.Databases][]change
@@ -70,6 +72,14 @@ func (t *tracer) add(lsn wal.LSN, changes keychange.Record) error {
 			return err
 		}
 	}
+	for _, former := range t.renames.Add(lsn, changes, t.selected.has) {
+		f, err := t.table.fateOf(former.Name)
+		c := t.changeOf(lsn, &keychange.Key{Name: former.Name, Deleted: true, Loss: layout.LostValue}, changes.Origin)
+		f.lose(change{lsn: former.Until, loss: c.loss})
+		if err := cmp.Or(err, t.table.setFate(former.Name, f)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -94,7 +104,7 @@ func (t *tracer) changeOf(lsn wal.LSN, k *keychange.Key, origin layout.Origin) c
 	}
 	if k.Loss == layout.LostUnknown {
 		c.loss |= mayBeTaken | unnoted
-	} else if k.Loss&layout.LostToClient != 0 {
+	} else if k.Loss != layout.LostValue { // a worker also finishes a job with LREM or ZREM
 		c.loss |= mayBeTaken
 	}
 	return c
@@ -183,6 +193,7 @@ func (t *tracer) addInside(k *keychange.Key, c change, other layout.RestoreSourc
 		return t.remove(k.Name, f, c)
 	}
 	t.mayBeLate[k.Database] = true
+	f.ByRun = other.Target != 0
 	f.regain(other)
 	// With an earlier target, the other run may have taken the key from before an earlier match.
 	if other.Undoes(f.RemovedAt) && other.Target >= t.source.Target {

@@ -174,7 +174,7 @@ func (r *Run) earlierCommands() (commands []string) {
 	const maxKeys = 500 // a shell limits the length of a command
 	for _, g := range r.allGroups() {
 		left := slices.Concat(g.names.missed, g.names.shrunk)
-		left = slices.DeleteFunc(left, func(k admin.ListedKey) bool { return k.LSN == 0 || k.Name == "" })
+		left = slices.DeleteFunc(left, func(k admin.ListedKey) bool { return k.LSN == 0 || patternOf(k) == "" })
 		slices.SortStableFunc(left, func(a, b admin.ListedKey) int {
 			return cmp.Or(cmp.Compare(a.Database, b.Database), cmp.Compare(a.LSN, b.LSN))
 		})
@@ -193,26 +193,14 @@ func (r *Run) earlierCommands() (commands []string) {
 	return commands
 }
 
-// patternOf returns a pattern for a key. It has a wildcard for each byte that cannot be typed.
+// patternOf returns the pattern of only one key, or "" if its name cannot be typed. With a
+// wildcard, --replace would set other keys back.
 func patternOf(k admin.ListedKey) string {
 	name, _ := strconv.Unquote(`"` + k.Name + `"`) // the node has quoted it
-	var pattern strings.Builder
-	for len(name) > 0 {
-		r, size := utf8.DecodeRuneInString(name)
-		switch {
-		case r == utf8.RuneError || !strconv.IsPrint(r):
-			pattern.WriteString(strings.Repeat("?", size))
-		case strings.ContainsRune(`*?[\`, r):
-			pattern.WriteString(`\` + string(r))
-		default:
-			pattern.WriteRune(r)
-		}
-		name = name[size:]
+	if k.Truncated || !utf8.ValidString(name) || strings.TrimFunc(name, strconv.IsPrint) != "" {
+		return ""
 	}
-	if k.Truncated {
-		pattern.WriteString("*")
-	}
-	return pattern.String()
+	return strings.NewReplacer(`*`, `\*`, `?`, `\?`, `[`, `\[`, `\`, `\\`).Replace(name)
 }
 
 func joinNumbers(list []int) string {

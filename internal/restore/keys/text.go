@@ -135,14 +135,14 @@ func (r *Run) writeChoices(w io.Writer) {
 	}
 	lineIf(func(g *Group) bool { return g.Missed > 0 || g.OtherFlush },
 		"if matches outside the range are a mistake too, plan again with a range that has them (--since, --until)")
-	lineIf(func(g *Group) bool { return g.Outdated > 0 },
-		"a drained queue has its earlier jobs again, and needs nothing else; for another value of an outdated key, "+
+	lineIf(func(g *Group) bool { return g.Outdated+g.Missed+g.Shrunk > 0 },
+		"a drained queue has its earlier jobs again; for another value of a listed key that no command below has, "+
 			"take the LSN from replctl log grep KEY, and restore it alone with --to-lsn and --replace")
 	lineIf(func(g *Group) bool { return g.MayBeRoutine > 0 || g.OtherFlush },
 		"only if the other deletions are ROUTINE, such as logouts or finished jobs, add --routine; what they have "+
 			"removed stays deleted")
 	if commands := r.Result.Earlier; commands != nil {
-		fmt.Fprintf(w, "to give the listed keys the value from before those deletions, and DISCARD their later "+
+		fmt.Fprintf(w, "to give listed keys the value from before those deletions, and DISCARD their later "+
 			"writes, run this; if deletions began over a minute before the range, give an earlier --to-time:\n  %s\n",
 			strings.Join(commands, "\n  "))
 	}

@@ -147,17 +147,19 @@ func TestRoutineIsOfferedIfItHelps(t *testing.T) {
 	}
 }
 
-// R37: each named key has a command whose target is a state with what the key lacks.
+// R37: a command has a target with what its keys lack, and no pattern that matches another key.
 func TestCommandsForEarlierValues(t *testing.T) {
 	g := groupWithMistake("g", admin.KeyCounts{})
 	g.names.add([]admin.ListedKey{
 		{Name: "late", Verdict: admin.KeyShrunk, FirstLSN: 6, LSN: 9},
-		{Name: `a*\xff\n`, Verdict: admin.KeyMissed, LSN: 5},
+		{Name: `a*\\`, Verdict: admin.KeyMissed, LSN: 5},
+		{Name: `a\xff`, Verdict: admin.KeyMissed, LSN: 5},
+		{Name: "next", Verdict: admin.KeyShrunk, FirstLSN: 5, LSN: 7},
 		{Name: "long", Truncated: true, Verdict: admin.KeyShrunk, FirstLSN: 5, LSN: 7},
 		{Name: "other", Database: 1, Verdict: admin.KeyShrunk, LSN: 9},
 	}, true)
 	got := strings.Join(finishedKeyRestore("DEL *", g).earlierCommands(), "\n")
-	want := `restore --keys 'a\*??' --keys 'long*' --db 0 --to-lsn 5 --replace --plan
+	want := `restore --keys 'a\*\\' --keys next --db 0 --to-lsn 5 --replace --plan
 restore --keys late --db 0 --to-lsn 9 --replace --plan
 restore --keys other --db 1 --to-lsn 9 --replace --plan`
 	if got != want {

@@ -26,6 +26,7 @@ func cmdBitOp(c *commands.Call) error {
 		return err
 	}
 	c.Txn.MarkComputed() // the target is often one of the operands
+	defer c.Txn.MarkReplaced(c.Args[2])
 	return c.Txn.Set(c.Args[2], result, 0)
 }
 

@@ -213,7 +213,7 @@ func cmdXGroupCreateConsumer(c *commands.Call) error {
 }
 
 func cmdXGroupDelConsumer(c *commands.Call) error {
-	_, g, err := openXGroupTarget(c)
+	s, g, err := openXGroupTarget(c)
 	if err != nil {
 		return err
 	}
@@ -226,10 +226,16 @@ func cmdXGroupDelConsumer(c *commands.Call) error {
 		return err
 	}
 	c.W.Int(int64(consumer.Pending))
+	hasJobs := consumer.Pending > 0
 	if err := g.RemoveConsumer(consumer); err != nil {
 		return err
 	}
-	return g.Save()
+	if err := g.Save(); err != nil || !hasJobs {
+		return err
+	}
+	s.Touch() // the note of a loss needs the meta row
+	defer c.Txn.MarkCut(c.Args[2])
+	return s.Save()
 }
 
 func cmdXAck(c *commands.Call) error {

@@ -17,6 +17,7 @@ func (v Value) Merge(p Patch) {
 
 func (v Value) merge(patch Value) {
 	if v.Kind() != Object || patch.Kind() != Object {
+		v.doc.isCut = v.doc.isCut || (patch.Kind() == Null && v.Kind() != Null)
 		v.Set(Literal{Text: withoutNulls(patch)})
 		return
 	}
