@@ -116,7 +116,7 @@ func TestSalvageRepeatsLosses(t *testing.T) {
 	}.run)
 }
 
-// R37: a client must not change a key that is held back, because it can still get its writes.
+// R37: writes stay refused while transactions that share a key are held back.
 func TestHeldKeysKeepWritesRefused(t *testing.T) {
 	bubble.Test(t, salvageCase{
 		before: "MSET user 5 next 0; SADD users 7; SET user:7 x; SET limiter 1; HSET pier n 1; RPUSH jobs a b",
@@ -131,14 +131,12 @@ func TestHeldKeysKeepWritesRefused(t *testing.T) {
 			n := c.nodes["c"]
 			awaited := rules.Awaited{Cluster: n.o.Cluster, Ranges: []admin.AwaitedRange{{Name: req.Name}}}
 			n.storeAwaited(awaited.Encode())
-			for key, how := range map[string]admin.Resolution{
-				"user": admin.ResolveAdd, "users": admin.ResolveReplace, "[bp]*": admin.ResolveKeep,
-			} {
+			for _, step := range [][2]string{{"[bp]*", "keep"}, {"user", "add"}, {"users", "replace"}} {
 				if got := n.salvage(n.t, req); got.WritesRefused == "" {
 					n.t.Errorf("writes are accepted with %d keys held back", got.HeldBack)
 				}
 				one := req
-				one.Keys, one.Resolve = key, how
+				one.Keys, one.Resolve = step[0], admin.Resolution(step[1])
 				n.salvage(n.t, one)
 			}
 			if got := n.salvage(n.t, req); !got.WasAwaited || got.WritesRefused != "" {

@@ -115,7 +115,7 @@ func TestTransfersDuringRollback(t *testing.T) {
 	c.find(c.shell(c.active(), "replctl status", 3), regexp.QuoteMeta(apply)+".*replctl salvage give-up")
 	c.find(c.shell(c.active(), apply+" --keys none", 0), "STILL REFUSED")
 	named := c.shell(c.active(), apply+" --limit 1000", 3)
-	c.shell(c.active(), c.find(named, "STILL REFUSED.*`(replctl salvage give-up .*?)`"), 0) // keys are held back
+	c.shell(c.active(), c.find(named, "STILL REFUSED.*`(replctl salvage give-up .*?)`"), 0)
 	spared.await(t, false)
 	stop()
 	running.Wait()

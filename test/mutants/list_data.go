@@ -78,6 +78,6 @@ var dataMutants = []Mutant{
 		Find:    " && !k.older.lost",
 		Replace: "", Layers: layers(nodeTests.only("TestSalvageAfterExpiry"))},
 	{Name: "salvage-expires-newer-value", Rule: "R9", Critical: true, File: "internal/group/salvage/write.go",
-		Find:    "case k.touched: // expired",
-		Replace: "case false: // expired", Layers: layers(nodeTests.only("TestSalvageAfterExpiry"))},
+		Find:    "if k.touched { // expired",
+		Replace: "if false { // expired", Layers: layers(nodeTests.only("TestSalvageAfterExpiry"))},
 }

@@ -73,6 +73,8 @@ type job struct {
 	// unwritten is indexed by hashName: what the key receives up to this LSN is not written.
 	unwritten map[uint64]wal.LSN
 
+	holdsChain bool // a component of several records is held back
+
 	phase          phase
 	newlyUnwritten bool // the phase has added to unwritten
 }
@@ -248,6 +250,7 @@ func (s *job) reportKeys(keys netEffects) {
 		}
 		if k.heldBack {
 			s.result.HeldBack++
+			s.holdsChain = s.holdsChain || s.connections.of(k.Name).records > 1
 		}
 		s.noteUnapplied(k)
 		s.addResultItem(item)

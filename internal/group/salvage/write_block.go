@@ -102,9 +102,9 @@ func (b *WriteBlock) lift(t *kv.Txn, names ...string) (bool, error) {
 // endWait lifts the block of the range if the job has dealt with all of its keys, and adds to the
 // result whether clients can write.
 func (s *job) endWait(ctx context.Context) error {
-	// A key that is held back can still get its writes, but not once a client has changed it. If it
-	// is a counter of ids, the client would also overwrite the others.
-	isWhole := s.req.GiveUp || (s.req.Apply && s.req.Keys == "*" && s.req.Resolve == "" && s.result.HeldBack == 0)
+	// Transactions that share a key, such as a counter of ids, are held back together. A client
+	// that used the old counter would overwrite the keys of all of them.
+	isWhole := s.req.GiveUp || (s.req.Apply && s.req.Keys == "*" && s.req.Resolve == "" && !s.holdsChain)
 	_, err := s.runTxn(ctx, func(t *kv.Txn) (err error) {
 		if isWhole {
 			s.result.WasAwaited, err = s.o.Block.lift(t, s.req.Name, wal.DivergedName(s.suffix.from, s.suffix.to))
