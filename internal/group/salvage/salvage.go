@@ -57,6 +57,8 @@ type job struct {
 	moves     []keyMove
 	libraries map[string]*libraryChange
 	flushes   bool // the suffix has a flush
+	// hasResults is set if it has a saved result of REPLD.ONCE that has not expired.
+	hasResults bool
 	// selectedBytes is the size of the records with a key that --keys selects.
 	selectedBytes int64
 
@@ -70,6 +72,8 @@ type job struct {
 	kept       nameSet // sources whose value has gone to a key that is not written
 	// unwritten is indexed by hashName: what the key receives up to this LSN is not written.
 	unwritten map[uint64]wal.LSN
+
+	holdsChain bool // a component of several records is held back
 
 	phase          phase
 	newlyUnwritten bool // the phase has added to unwritten
@@ -153,6 +157,9 @@ func (s *job) run(ctx context.Context) error {
 		}
 	}
 	if err := s.salvageLibraries(ctx); err != nil {
+		return err
+	}
+	if err := s.salvageResults(ctx); err != nil {
 		return err
 	}
 	if err := s.reportPartialTransactions(ctx); err != nil {
@@ -243,6 +250,7 @@ func (s *job) reportKeys(keys netEffects) {
 		}
 		if k.heldBack {
 			s.result.HeldBack++
+			s.holdsChain = s.holdsChain || s.connections.of(k.Name).records > 1
 		}
 		s.noteUnapplied(k)
 		s.addResultItem(item)
