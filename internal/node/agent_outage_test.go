@@ -39,10 +39,11 @@ func TestAgentDeliversJobAfterOutage(t *testing.T) {
 				t.Errorf("a worker that is also a subscriber would have given up its pop: %v", err)
 			}
 			pusher.ask("EXISTS patient hasty", ":0")
+			subscriber.match("PING", "pong")
 			a.machine.Silence(false)
 			requireNoError(t, patient.skipTo("job", waitTimeout))
 			requireNoError(t, hasty.skipTo("job", waitTimeout))
-			if err := subscriber.skipTo("stop", 3*time.Second); errors.Is(err, os.ErrDeadlineExceeded) {
+			if err := subscriber.skipTo("stop", 12*time.Second); errors.Is(err, os.ErrDeadlineExceeded) {
 				t.Error("the subscriber has missed its message, and is connected")
 			}
 

@@ -22,5 +22,5 @@ func (u *User) HowToGrant(rule string) string {
 	if u.Replicated {
 		return "run replctl user set " + u.Name + " --rules '" + rule + "'"
 	}
-	return "add " + rule + " to the line of " + u.Name + " in the ACL file, and reload"
+	return "add " + rule + " to the line of " + u.Name + " in the ACL file of each data node, and reload them"
 }

@@ -27,7 +27,7 @@ func TestLinksDoNotWaitForOtherGreetings(t *testing.T) {
 		active := &silentActive{mux: newMux(nil, MuxOptions{})}
 		p := NewPool(PoolOptions{From: active})
 		for range clients {
-			go func() { _, _ = p.Get(t.Context(), false) }()
+			go func() { _, _ = p.Get(t.Context(), ForRequest) }()
 		}
 		synctest.Wait()
 		if n := active.opened.Load(); n != clients {

@@ -203,12 +203,24 @@ func TestBlockedWorkersLeaveLinkForProducers(t *testing.T) {
 			worker := connect()
 			go func() { replies <- worker.do("BLPOP jobs 0") }()
 		}
-		for range links + 1 {
+		for range links + 2 {
 			expectStarts(t, []string{<-replies}, "-"+errTooManyLinks)
 		}
-		for range links - 1 {
+		watcher := connect()
+		expect(t, watcher.pipeline("WATCH n"), "+OK")
+		for range links - 2 {
 			expectStarts(t, []string{producer.do("RPUSH jobs j"), <-replies}, ":1", `["jobs" "j"]`)
 		}
+		expect(t, watcher.pipeline("MULTI", "INCR n", "EXEC")[2:], "[:1]")
+	})
+}
+
+// Rule 7: the relay does not take the last link either.
+func TestSubscribersLeaveLinkForProducers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		_, connect := newTestAgent(t, newAgentNode(t, Options{MaxClients: 2}).stream("app"))
+		connect().do("SUBSCRIBE news")
+		expect(t, connect().pipeline("INCR n"), ":1")
 	})
 }
 
@@ -221,7 +233,7 @@ func TestAgentClosesUnusedLinks(t *testing.T) {
 			connect().send("BLPOP jobs 1\r\n")
 		}
 		passTime(2 * time.Second)
-		for _, want := range []int{22, 2} { // with the stream, and the link for producers
+		for _, want := range []int{23, 3} { // with the stream, and two links for producers
 			agent.CloseUnusedLinks()
 			passTime(10 * time.Millisecond)
 			if got := len(n.sessions()); got != want {
@@ -308,7 +320,7 @@ func TestAgentDisconnectsSubscribersWithoutLinks(t *testing.T) {
 		}
 		began := time.Now()
 		expect(t, connect().pipeline("SUBSCRIBE news", "CLIENT TRACKING ON"), "-"+errTooManyLinks, "-"+errTooManyLinks)
-		expect(t, connect().pipeline("WATCH n", "MULTI", "INCR n", "EXEC")[3:], "[:1]")
+		expect(t, connect().pipeline("INCR n"), ":1")
 		if took := time.Since(began); took > 100*time.Millisecond {
 			t.Errorf("the commands after it took %s", took)
 		}

@@ -10,7 +10,8 @@ import (
 )
 
 func cmdPing(c *call) error {
-	if outage := c.s.srv.outageOfAgent(); outage != nil {
+	// A subscriber is told by its disconnect, which must not come early; see [popsInDoubt].
+	if outage := c.s.srv.outageOfAgent(); outage != nil && !c.s.info.Subscribed() {
 		return c.Fail(outage.Error())
 	}
 	if c.s.info.Subscribed() && c.W.Proto() == 2 && len(c.Args) < 3 { // formatted like a message

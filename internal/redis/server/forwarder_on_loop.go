@@ -42,7 +42,7 @@ func (f *forwarder) trySend() (sent bool) {
 	if s.end.Reason() != 0 || (s.batch.mayBlockOnKey() && s.presence.Left()) {
 		return false // forwardCommands decides what becomes of the batch
 	}
-	l := f.links.TryAcquire(f.holdsLink())
+	l := f.links.TryAcquire(f.linkUse())
 	if l == nil {
 		return false
 	}

@@ -16,8 +16,9 @@ import (
 type popsInDoubt struct{ count atomic.Int64 }
 
 const (
-	// popReadGrace is the time that a worker gets to read its reply after an outage.
-	popReadGrace = time.Second
+	// popReadGrace is the time that a worker gets to read its reply after an outage. It may first
+	// sleep between the retries of other commands.
+	popReadGrace = 10 * time.Second
 	popCheck     = 20 * time.Millisecond
 )
 

@@ -1,14 +1,17 @@
 package server
 
-import "repld/wal"
+import (
+	"repld/internal/redis/forward"
+	"repld/wal"
+)
 
 // The causes for which sessions wait in [forward.Retries]. One session tries again for all with an
 // equal cause, so a cause contains whatever could give their attempts different results.
 type (
 	// causeNoLink: no link to an active could be opened.
 	causeNoLink struct{}
-	// causeLinkLimit: the active admits no further link. An idle one serves only short commands.
-	causeLinkLimit struct{ holdsLink bool }
+	// causeLinkLimit: the active admits no further link. An idle one serves only short uses.
+	causeLinkLimit struct{ use forward.Use }
 	// causeLinkLost: a link failed before its answer.
 	causeLinkLost struct{}
 	// causeRefused: the active of an epoch refused a request.
