@@ -38,9 +38,9 @@ func (c *client) countLines(prefix string) (n int, closed bool) {
 	}
 }
 
-// A client that awaits no confirmation misses no message that is published once its node has read
-// the SUBSCRIBE. That also holds for the node's first subscription, and behind many UNSUBSCRIBEs.
-func TestSubscriptionHoldsOnceRead(t *testing.T) {
+// A subscription on a standby gets exactly the messages that PUBLISH has counted it for. That also
+// holds for the node's first subscription, and behind many UNSUBSCRIBEs.
+func TestSubscriptionHoldsOnceCounted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, f, active, standby := forwardingCluster(t)
 		publisher, subscriber := c.nodes[active].client(t), c.nodes[standby].client(t)
@@ -59,14 +59,13 @@ func TestSubscriptionHoldsOnceRead(t *testing.T) {
 			}
 			resume()
 			requireNoError(t, subscriber.skipTo("subscribe", 20*time.Millisecond))
-			want := fmt.Sprintf("$%[1]d\r\n%[2]s\r\n:1\r\n*3\r\n$7\r\nmessage\r\n$%[1]d\r\n%[2]s\r\n$5\r\nhello\r\n",
+			publisher.ask("PUBLISH "+x.channel+" counted", ":1")
+			want := fmt.Sprintf("$%[1]d\r\n%[2]s\r\n:1\r\n*3\r\n$7\r\nmessage\r\n$%[1]d\r\n%[2]s\r\n$7\r\ncounted\r\n",
 				len(x.channel), x.channel)
 			got := make([]byte, len(want))
 			if _, err := io.ReadFull(subscriber.r, got); err != nil || string(got) != want {
 				t.Fatalf("got %q, %v; want %q", got, err, want)
 			}
-			publisher.ask("PUBLISH "+x.channel+" counted", ":1")
-			requireNoError(t, subscriber.skipTo("counted", time.Second))
 		}
 	})
 }

@@ -148,7 +148,7 @@ var forwardMutants = []Mutant{
 		Replace: "", Layers: layers(nodeTests.only("TestSwitchoverKeepsCommittedMessages"))},
 	{Name: "first-subscription-starts-late", Rule: "R25", File: "internal/redis/server/relay.go",
 		Find:    `case at.Name == "":`,
-		Replace: "case false:", Layers: layers(nodeTests.only("TestSubscriptionHoldsOnceRead"))},
+		Replace: "case false:", Layers: layers(sessionTests.only("TestSubscriptionWithoutActiveHolds"))},
 	{Name: "cut-off-node-keeps-remote-clients", Rule: "R39", File: "internal/redis/server/contact.go",
 		Find:    "session.dismissIfRemote()",
 		Replace: "_ = session", Layers: layers(nodeTests.only("TestCutOffNodeClosesRemoteClients"))},

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"context"
+	"net"
 	"testing"
 	"time"
 
@@ -97,6 +99,31 @@ func TestSubscriberGetsNothingFromBefore(t *testing.T) {
 			expect(t, early.replies(3), `["message" "news" "1"]`, `["message" "news" "2"]`, `["message" "news" "3"]`)
 		})
 	}
+}
+
+// unreachablePair is a pair whose active cannot be reached until a time.
+type unreachablePair struct {
+	*simulatedPair
+	until time.Time
+}
+
+func (p unreachablePair) Open(ctx context.Context) (net.Conn, error) {
+	if time.Now().Before(p.until) {
+		return nil, net.ErrClosed
+	}
+	return p.simulatedPair.Open(ctx)
+}
+
+// R25: a standby's first subscription holds from its confirmation, even if no active has heard of
+// it by then.
+func TestSubscriptionWithoutActiveHolds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := unreachablePair{newSimulatedPair(t), time.Now().Add(2 * time.Second)}
+		subscriber := p.connect(newUnlistenedServer(t, Options{Backend: newFake(t), Messages: p}))
+		subscriber.do("SUBSCRIBE news")
+		expect(t, p.connect(p.active).pipeline("PUBLISH news hi"), ":0")
+		expect(t, subscriber.replies(1), `["message" "news" "hi"]`)
+	})
 }
 
 // R12: a subscription that never completes does not stop publishers.
