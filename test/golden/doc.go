@@ -37,6 +37,9 @@
 // relies on the marker of the newest segment. kept-users is the file of a restore, for
 // TestKeptUsers.
 //
+// owners/ holds an archived log with a result of REPLD.ONCE that names its user, and the record of
+// its restore with the rows of users, for TestResultOwnerAndUserRows.
+//
 // reshard/ holds three clusters with the marks, the cursor and the node file of a finished and an
 // unfinished reshard, for TestGoldenReshard.
 //
@@ -85,7 +88,8 @@
 //
 // redis-server/ holds the directory of a Redis that a node has taken over, for TestImportRecord,
 // TestEvictionPolicy, and TestGoldenFirstEpoch in package origin. Its aof-* directories have the
-// AOF as three releases write it, for TestLayoutsOfAOF.
+// AOF as three releases write it, for TestLayoutsOfAOF. deleted/ has the record of a snapshot that
+// was deleted while the node ran, for TestRecordOfDeletedFile.
 //
 // late/ holds a node with frames that are marked as dated too late, for TestLateFrames.
 //

@@ -84,6 +84,15 @@ func TestRecordOfSave(t *testing.T) {
 	}
 }
 
+func TestRecordOfDeletedFile(t *testing.T) {
+	d := redisdir.Dir{Path: t.TempDir(), DumpName: "dump.rdb", AOFName: "appendonly.aof", AOFDirName: "appendonlydir"}
+	must(t, os.CopyFS(d.Path, os.DirFS("redis-server/deleted")))
+	must(t, os.MkdirAll(filepath.Join(d.Data(), "groups/default/wal"), 0o700))
+	if _, err := d.Pending(); !strings.Contains(fmt.Sprint(err), "dump.rdb was deleted") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // Each directory opens, and one rewrite leaves only the files that the directives name.
 func TestLayoutsOfAOF(t *testing.T) {
 	for release, base := range map[string]string{"0.7.0": "rdb", "0.8.0": "aof", "0.9.0": "rdb"} {
