@@ -85,3 +85,22 @@ func TestRemovalOfAFileUserReachesOtherGroups(t *testing.T) {
 		t.Errorf("%+v, %v", changes, err)
 	}
 }
+
+// R43: a silent node goes on obeying its line, so a later rotation would not reach it.
+func TestAdoptBesideASilentNodeIsDegraded(t *testing.T) {
+	for want, silent := range map[int][]string{exitOK: nil, exitDegraded: {"c"}} {
+		api := admin.NewServer(admin.Options{Active: func() bool { return true }})
+		change := func(context.Context, admin.ChangeUsersRequest, func(admin.Event)) (admin.ChangeUsersResult, error) {
+			return admin.ChangeUsersResult{Changed: []string{"app"}, Silent: silent}, nil
+		}
+		admin.ChangeUsers.Handle(api, change)
+		groups := []admin.Group{{Client: admin.NewClientOver("a", handlerTransport{api})}}
+		var out strings.Builder
+		a := &app{format: formatTable}
+		a.out = &out
+		err := a.changeUsers(t.Context(), groups, "adopted", admin.UserChange{Name: "app", FromFile: true})
+		if exitCodeOf(err) != want || strings.Contains(out.String(), "node c did not answer") != (silent != nil) {
+			t.Errorf("silent %q: exit code %d after %q", silent, exitCodeOf(err), &out)
+		}
+	}
+}

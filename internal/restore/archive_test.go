@@ -208,3 +208,19 @@ func TestInterruptedPlanCanBeRepeated(t *testing.T) {
 		}
 	}
 }
+
+// A manual backup outlives the log after it, which a restore to a time needs.
+func TestManualBackupWithoutItsLogNamesTheLSNThatWorks(t *testing.T) {
+	l, dir := eightRecords(t), t.TempDir()
+	backUp(t, l.Archive(dir, l.Frames[:2]...), 2)
+	must(t, os.RemoveAll(filepath.Join(dir, "shop/default/log")))
+	o := copyOptions(l.Archive(dir, l.Frames[5:]...))
+	o.ToTime = time.Unix(25, 0)
+	if _, err := builder.Run(t.Context(), o); !strings.Contains(fmt.Sprint(err), "with --to-lsn 2)") {
+		t.Fatalf("got %v", err)
+	}
+	o.ToTime, o.ToLSN = time.Time{}, 2
+	if r, err := builder.Run(t.Context(), o); err != nil || r.Keys != 1 {
+		t.Errorf("the remedy restores %d keys: %v", r.Keys, err)
+	}
+}
