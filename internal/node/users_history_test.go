@@ -74,16 +74,21 @@ func TestHistoryNeedsItsOwnRight(t *testing.T) {
 		const read = "XREAD STREAMS repld:log 1"
 		a, application := startWithPastValues(t, true)
 		application.expect(read, "-NOPERM")
+		application.expect("ACL DRYRUN default "+read, "The change feed")
 		for _, step := range []struct {
 			rules   string
 			allowed bool
 		}{
 			{"on >pw ~repld:* ~* &* +@all", false}, {acl.HistoryRule, true}, {"allkeys", true}, {"resetkeys ~*", false},
+			{"resetkeys " + acl.HistoryRule + " ~k ~taken", true}, {"-xread", false},
 		} {
 			_, err := a.changeUser(admin.UserChange{Name: "cdc", Rules: strings.Fields(step.rules)})
 			requireNoError(t, err)
 			if got := a.login("cdc", "pw").do(read); strings.Contains(got, pastValue) != step.allowed {
 				t.Errorf("after %s: %.100s", step.rules, got)
+			}
+			if got := application.do("ACL DRYRUN cdc " + read); (got == "+OK") != step.allowed {
+				t.Errorf("the dry run after %s: %s", step.rules, got)
 			}
 		}
 	})

@@ -45,6 +45,9 @@ type Host interface {
 	Users() (list *List, password bool)
 	// ACLLog returns the node's log and the session's user, which is nil if it is unrestricted.
 	ACLLog() (*Log, *User)
+	// DenyReason is [User.DenyReason] with the rules of the change feed. u is nil for a user default
+	// that ACL does not define.
+	DenyReason(u *User, cmd *commands.Command, args [][]byte) string
 	// ChangeUsers applies rules to the named replicated users, or deletes them if rules is nil. It
 	// returns the number of users that have changed, or the error for the client.
 	ChangeUsers(names, rules []string) (changed int, err error)
@@ -210,11 +213,9 @@ func cmdACLDryRun(c *commands.Call) error {
 	case !cmd.ArityOK(len(args)):
 		return c.Fail("ERR wrong number of arguments for '" + cmd.Full + "' command")
 	}
-	if u != nil {
-		if text := u.DenyReason(c.Shared.Table, cmd, args); text != "" {
-			c.W.BulkString("T" + strings.TrimPrefix(text, "NOPERM t"))
-			return nil
-		}
+	if text := c.Host.(Host).DenyReason(u, cmd, args); text != "" {
+		c.W.BulkString("T" + strings.TrimPrefix(text, "NOPERM t"))
+		return nil
 	}
 	c.W.OK()
 	return nil

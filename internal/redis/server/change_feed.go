@@ -33,21 +33,42 @@ func (s *Server) initFeed() {
 const errForeignFeedID = "ERR this id is not from this group. After a reshard, read the old feed to its end, " +
 	"which names the id at which to continue"
 
-// refusesHistory returns why the user may not read the change feed, or "".
-func (id *identity) refusesHistory() string {
+// commandFor returns the command of the change feed if args read that, and otherwise cmd.
+func (s *Server) commandFor(cmd *commands.Command, args [][]byte) *commands.Command {
+	if cmd == s.xread && cmd != nil && feed.IsFeedRead(args) {
+		return &s.feedCmd
+	}
+	return cmd
+}
+
+// DenyReason implements [acl.Host].
+func (h commandHost) DenyReason(u *acl.User, cmd *commands.Command, args [][]byte) (text string) {
+	srv := h.s.srv
+	cmd = srv.commandFor(cmd, args)
+	if u != nil {
+		text = u.DenyReason(srv.shared.Table, cmd, args)
+	}
+	if text == "" && cmd == &srv.feedCmd {
+		return srv.refusesHistory(u)
+	}
+	return text
+}
+
+// refusesHistory returns why u, who is nil if unrestricted, may not read the change feed, or "".
+func (s *Server) refusesHistory(u *acl.User) string {
 	const fact = "NOPERM the change feed has deleted values, so it needs a right of its own: "
 	switch {
-	case id.user == nil && id.srv.opts.NoDefaultHistory:
+	case u == nil && s.opts.NoDefaultHistory:
 		return fact + "restart the node with the variable REPLD_CLIENT_DEFAULT_HISTORY=true"
-	case id.user == nil || id.user.MayReadHistory():
+	case u == nil || u.MayReadHistory():
 		return ""
 	}
-	return fact + id.user.HowToGrant(acl.HistoryRule)
+	return fact + u.HowToGrant(acl.HistoryRule)
 }
 
 // cmdReadFeed implements XREAD on the change feed.
 func cmdReadFeed(c *call) error {
-	if text := c.s.identity.refusesHistory(); text != "" {
+	if text := c.s.srv.refusesHistory(c.s.identity.user); text != "" {
 		c.s.identity.logEvent(acl.Event{
 			Reason: acl.ReasonKey, Object: commands.FeedName, Context: aclContext(false), User: c.s.identity.name(),
 		})
