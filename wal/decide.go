@@ -11,6 +11,7 @@ type tailEvidence struct {
 	KnownDurable LSN              // highest LSN that other sources prove durable
 	Mark         *Position        // clean-shutdown marker, if any
 	Lost         string           // see findLostSegment
+	Shortened    bool             // see isShortened; recovery sets it only with Options.OnlyCopy
 }
 
 // tailAction is what recovery does with the tail.
@@ -49,6 +50,10 @@ func decideTail(t tailEvidence) tailVerdict {
 	if t.Lost != "" && (t.Mark == nil || *t.Mark != t.Good) {
 		return tailVerdict{Action: actionRefuse, Proof: fmt.Sprintf("the log continued in %s, which is missing or empty: "+
 			"put it back, or, to give up its writes, move away the file %s beside it", t.Lost, newestFile)}
+	}
+	if t.Shortened && (t.Mark == nil || *t.Mark != t.Good) {
+		return tailVerdict{Action: actionRefuse, Proof: fmt.Sprintf("the file is shorter than it was allocated: "+
+			"put back all of it, or, to give up its later writes, move away the file %s beside it", newestFile)}
 	}
 	switch {
 	case t.Found == foundZero && t.Later == nil:

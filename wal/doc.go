@@ -100,7 +100,7 @@
 //     corruption, and Open fails. Frames with lower LSNs are stale data in a recycled segment and
 //     are ignored. Frames of the same write prove nothing.
 //  6. Open also fails if the log ends before the clean-shutdown marker or KnownDurable, or if the
-//     newest segment is missing.
+//     newest segment is missing. With OnlyCopy, it fails if that file has become shorter.
 //  7. Otherwise the invalid tail is truncated. It may have been acknowledged, unless it is provably
 //     a torn write (one of its sectors is still zero, or its terminator is missing). Without such
 //     proof Recovery.Doubt is set, and persists until SettleDoubt is called.

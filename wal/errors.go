@@ -77,3 +77,6 @@ func errorDetail(err error) string {
 	s := strings.TrimPrefix(err.Error(), ErrCorrupt.Error()+": ")
 	return strings.TrimPrefix(s, ErrVersion.Error()+": ")
 }
+
+// FoundEmptyLog is [CorruptError.Found] for a log that has lost all its segments.
+const FoundEmptyLog = "an empty log"

@@ -261,6 +261,11 @@ func (s *holeScanner) lastSegmentHole(h *Hole, f segmentFile, w *frameWalker, st
 	if t.Lost, err = findLostSegment(s.o.FS, s.o.Dir, f.seq); err != nil {
 		return nil, end, err
 	}
+	if s.o.OnlyCopy {
+		if t.Shortened, err = isShortened(s.o.FS, s.o.Dir, f.seq, w, st); err != nil {
+			return nil, end, err
+		}
+	}
 	v := decideTail(t)
 	if v.Action == actionKeep && len(trailing) > 0 && trailing[0].seq != f.seq+1 {
 		// The last segment is missing. Rebuild it, and keep the preallocated file after it.

@@ -62,6 +62,19 @@ func findLostSegment(fs vfs.FS, dir string, last uint64) (string, error) {
 	return s.path, nil
 }
 
+// isShortened reports whether the segment of the marker ends inside a write, which no crash causes:
+// a file has its size before it is used, and grows only for its first frame. Removing the marker
+// accepts the loss.
+func isShortened(fs vfs.FS, dir string, seq uint64, w *frameWalker, st peekedFrame) (bool, error) {
+	inFrame := st.headOK && st.off+st.head.Size() > w.win.limit && w.off > segmentHeaderSize
+	inHeader := st.found == foundShort && w.begin > segmentHeaderSize // else the first terminator
+	if !inFrame && !inHeader {
+		return false, nil
+	}
+	newest, err := readNewest(fs, dir)
+	return newest == seq, err
+}
+
 // markRecovered brings the marker up to date. A full disk must not keep the log from opening, so a
 // failure is only logged: the marker is then missing, or names an earlier segment.
 func (r *recoverer) markRecovered() {

@@ -64,6 +64,9 @@ type Options struct {
 	// KnownDurable is the highest LSN that other sources (the state, peers) prove to have been
 	// durable in this log. Open fails if the log ends before it (R8).
 	KnownDurable LSN
+	// OnlyCopy means that no peer has this log. Open then fails if the newest segment has lost its
+	// end. By default it reports that as [Recovery.Doubt], which the peers settle.
+	OnlyCopy bool
 	// SkipBefore lets Open skip the full segments that end before this LSN. Each is verified when
 	// it is first read or scrubbed. The default, 0, skips none.
 	SkipBefore LSN

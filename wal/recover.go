@@ -135,7 +135,10 @@ func (r *recoverer) initIfEmpty(files []segmentFile) (bool, error) {
 	}
 	t := tailEvidence{Found: foundZero, KnownDurable: r.o.KnownDurable, Mark: r.mark, Lost: lost}
 	if v := decideTail(t); v.Action == actionRefuse {
-		return false, &CorruptError{File: r.dir.join(segmentName(1)), Expected: "segments", Found: "an empty log", Proof: v.Proof, Advice: adviseRepair}
+		return false, &CorruptError{
+			File: r.dir.join(segmentName(1)), Expected: "segments", Found: FoundEmptyLog,
+			Proof: v.Proof, Advice: adviseRepair,
+		}
 	}
 	s, err := makeSegment(r.dir, r.o, 1, Position{})
 	if err != nil {

@@ -35,6 +35,11 @@ func (r *recoverer) recoverLastSegment(s segmentFile, trailing []segmentFile) er
 	if t.Lost, err = findLostSegment(r.o.FS, r.o.Dir, s.seq); err != nil {
 		return err
 	}
+	if r.o.OnlyCopy {
+		if t.Shortened, err = isShortened(r.o.FS, r.o.Dir, s.seq, w, st); err != nil {
+			return err
+		}
+	}
 	for _, b := range trailing {
 		if b.state == headBad {
 			t.Found, t.NeverWhole = foundBad, false

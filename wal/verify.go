@@ -139,7 +139,7 @@ func (v *verifier) checkNoneLost(after uint64) error {
 		return err // a reset removes all segments before it makes one
 	}
 	v.addProblem(&CorruptError{
-		File: lost, Expected: "segments", Found: "an empty log",
+		File: lost, Expected: "segments", Found: FoundEmptyLog,
 		Proof: decideTail(tailEvidence{Lost: lost}).Proof, Advice: adviseRepair,
 	})
 	return nil

@@ -159,6 +159,9 @@ func (v *verifier) checkSegmentEnd(w *frameWalker, s segmentFile, st peekedFrame
 	if t.Lost, err = findLostSegment(v.fs, v.dir, s.seq); err != nil {
 		return nil, err
 	}
+	if t.Shortened, err = isShortened(v.fs, v.dir, s.seq, w, st); err != nil {
+		return nil, err
+	}
 	switch d := decideTail(t); {
 	case d.Action == actionRefuse:
 		return corruptFrameError(s.path, w, st, d.Proof), nil

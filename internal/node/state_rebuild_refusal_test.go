@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/durable"
+	"repld/internal/operate/admin"
 	"repld/test/support/bubble"
 	"repld/wal"
 )
@@ -218,4 +219,41 @@ func TestDamagedStateStaysUntilTheLogHasRebuiltIt(t *testing.T) {
 			t.Error("it is kept after the rebuild")
 		}
 	})
+}
+
+// R8
+// Faults: D1, D19 (a single node is killed, and its only segment is cut short or removed)
+func TestSingleNodeNeedsConsentToLoseItsNewestWrites(t *testing.T) {
+	for name, isCut := range map[string]bool{"cut short": true, "removed": false} {
+		bubble.Run(t, name, func(t *testing.T) {
+			c := newCluster(t, 0, nil, "a")
+			c.start()
+			c.waitSettled("a")
+			c.nodes["a"].mustSet("first", "second")
+			segment := c.nodes["a"].group.Log.Segments()[0]
+			c.nodes["a"].mustSet("lost")
+			killed := c.copyOfDisk("a")
+			c.stop("a")
+			c.disks["a"] = killed
+			if isCut {
+				editFile(t, killed, segment.Path, func(b []byte) []byte { return b[:segment.Bytes+10] })
+			} else {
+				requireNoError(t, killed.Remove(segment.Path))
+			}
+			refusal := c.requireRefusal("move away the file newest", walDir)
+			if strings.Contains(refusal, "replctl promote a --bootstrap") == isCut {
+				t.Errorf("the advice is %s", refusal)
+			}
+			requireNoError(t, killed.Remove(killed.PathJoin(walDir, "newest")))
+			c.start()
+			if !isCut {
+				c.nodes["a"].mustPromote(admin.PromoteRequest{Bootstrap: true})
+			}
+			c.waitSettled("a")
+			c.nodes["a"].mustSet("new")
+			if got := c.nodes["a"].get("second"); (got != "") != isCut {
+				t.Errorf("the key before the loss is %q", got)
+			}
+		})
+	}
 }

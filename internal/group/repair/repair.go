@@ -72,6 +72,7 @@ func New(o Options) *Repairer { return &Repairer{o: o, stop: func() {}} }
 // Open implements store.LogOpener.
 func (r *Repairer) Open(o wal.Options, known wal.Position) (log *wal.Log, rec wal.Recovery, err error) {
 	o.KnownDurable = known.LSN
+	o.OnlyCopy = len(r.o.Others) == 0
 	for range repairRounds {
 		log, rec, err = wal.Open(o)
 		if err == nil {
@@ -114,15 +115,25 @@ func (r *Repairer) repair(o wal.Options, damage *wal.CorruptError, known wal.Pos
 		}
 	}
 	if len(r.o.Others) == 0 {
-		return errors.Join(holeErr, fmt.Errorf("this node has no peers, so only an intact copy of the file "+
-			"keeps every write. Without one, restore a backup, which gives up the writes that the archive "+
-			"lacks: %s --give-up %s", store.RestoreCommand, r.o.Node))
+		return errors.Join(holeErr, r.adviseWithoutPeers(damage, known))
 	}
 	r.o.Logger.Error("log is damaged", "error", damage, "hole", fmt.Sprint(hole), "to_be_filled", holeErr == nil)
 	if err := r.connect(); err != nil {
 		return err
 	}
 	return r.repairFromPeers(o, damage, hole, holeErr, known)
+}
+
+// adviseWithoutPeers returns the remedies for damage that no other node can repair.
+func (r *Repairer) adviseWithoutPeers(damage *wal.CorruptError, known wal.Position) error {
+	err := fmt.Errorf("this node has no peers, so only an intact copy of the file "+
+		"keeps every write. Without one, restore a backup, which gives up the writes that the archive "+
+		"lacks: %s --give-up %s", store.RestoreCommand, r.o.Node)
+	if damage.Found == wal.FoundEmptyLog && known.LSN == 0 {
+		return fmt.Errorf("%w\nGiving up the writes of this log leaves no data. The node then starts, but "+
+			"serves only after replctl promote %s --bootstrap", err, r.o.Node)
+	}
+	return err
 }
 
 // repairFromPeers tries all peers until the damage is resolved or the time is up.
