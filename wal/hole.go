@@ -262,7 +262,7 @@ func (s *holeScanner) lastSegmentHole(h *Hole, f segmentFile, w *frameWalker, st
 		return nil, end, err
 	}
 	if s.o.OnlyCopy {
-		if t.Shortened, err = isShortened(s.o.FS, s.o.Dir, f.seq, w, st); err != nil {
+		if t.Shortened, err = isShortened(s.o, f.seq, w, st); err != nil {
 			return nil, end, err
 		}
 	}

@@ -63,15 +63,17 @@ func findLostSegment(fs vfs.FS, dir string, last uint64) (string, error) {
 }
 
 // isShortened reports whether the segment of the marker ends inside a write, which no crash causes:
-// a file has its size before it is used, and grows only for its first frame. Removing the marker
-// accepts the loss.
-func isShortened(fs vfs.FS, dir string, seq uint64, w *frameWalker, st peekedFrame) (bool, error) {
-	inFrame := st.headOK && st.off+st.head.Size() > w.win.limit && w.off > segmentHeaderSize
+// a file has its size before it is used, and grows only for a first frame that exceeds it. Removing
+// the marker accepts the loss. o.SegmentBytes is 0 if it is unknown.
+func isShortened(o Options, seq uint64, w *frameWalker, st peekedFrame) (bool, error) {
+	end := st.off + st.head.Size()
+	mayGrow := w.off == segmentHeaderSize && end+HeaderSize > o.SegmentBytes
+	inFrame := st.headOK && end > w.win.limit && !mayGrow
 	inHeader := st.found == foundShort && w.begin > segmentHeaderSize // else the first terminator
 	if !inFrame && !inHeader {
 		return false, nil
 	}
-	newest, err := readNewest(fs, dir)
+	newest, err := readNewest(o.FS, o.Dir)
 	return newest == seq, err
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// R8: without peers, a file that ends inside a write opens only with consent. A file may end inside
-// its first frame after a crash, because that frame may have made it grow.
+// R8: without peers, a file that ends inside a write opens only with consent. Verify does not
+// know the size of a segment, and so cannot tell whether the first frame has made the file grow.
 // Faults: D1 (the only copy of the newest segment is truncated at each byte)
 func TestOnlyCopyRefusesAShortenedSegment(t *testing.T) {
 	o := testOptions(vfs.NewMem())
@@ -36,6 +36,7 @@ func TestOnlyCopyRefusesAShortenedSegment(t *testing.T) {
 		if _, err := Verify(o.FS, o.Dir, VerifyOptions{}); errors.Is(err, ErrCorrupt) != want {
 			t.Fatalf("verify with %d bytes: %v", size, err)
 		}
+		want = want || (size >= segmentHeaderSize+HeaderSize && size < ends[0])
 		l, rec, err := Open(o)
 		if (err != nil) != want || (want && !strings.Contains(err.Error(), "move away the file newest")) {
 			t.Fatalf("with %d bytes: %v", size, err)
@@ -49,5 +50,22 @@ func TestOnlyCopyRefusesAShortenedSegment(t *testing.T) {
 		if err := l.Close(); err != nil || (want && !rec.Doubt) {
 			t.Fatalf("with %d bytes: %+v, %v", size, rec, err)
 		}
+	}
+}
+
+// A crash leaves such a file while a frame that exceeds the segment is being written.
+func TestOnlyCopyOpensASegmentThatWasGrowing(t *testing.T) {
+	o := testOptions(vfs.NewMem())
+	o.SegmentBytes, o.OnlyCopy = 8<<10, true
+	l, _ := testOpen(t, o)
+	mustAppend(t, l, chain(t, l.End(), 1, 1, 32<<10, FrameOptions{})...)
+	path := l.Segments()[0].Path
+	if err := errors.Join(l.Close(), o.FS.Remove(o.FS.PathJoin(o.Dir, cleanFile))); err != nil {
+		t.Fatal(err)
+	}
+	writeRaw(t, o.FS, path, readRaw(t, o.FS, path)[:12<<10])
+	l, rec := testOpen(t, o)
+	if err := l.Close(); err != nil || rec.Cut == nil || rec.End.LSN != 0 {
+		t.Errorf("%+v, %v", rec, err)
 	}
 }

@@ -36,7 +36,7 @@ func (r *recoverer) recoverLastSegment(s segmentFile, trailing []segmentFile) er
 		return err
 	}
 	if r.o.OnlyCopy {
-		if t.Shortened, err = isShortened(r.o.FS, r.o.Dir, s.seq, w, st); err != nil {
+		if t.Shortened, err = isShortened(r.o, s.seq, w, st); err != nil {
 			return err
 		}
 	}

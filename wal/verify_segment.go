@@ -159,7 +159,7 @@ func (v *verifier) checkSegmentEnd(w *frameWalker, s segmentFile, st peekedFrame
 	if t.Lost, err = findLostSegment(v.fs, v.dir, s.seq); err != nil {
 		return nil, err
 	}
-	if t.Shortened, err = isShortened(v.fs, v.dir, s.seq, w, st); err != nil {
+	if t.Shortened, err = isShortened(Options{FS: v.fs, Dir: v.dir}, s.seq, w, st); err != nil {
 		return nil, err
 	}
 	switch d := decideTail(t); {

@@ -45,8 +45,8 @@ type Host interface {
 	Users() (list *List, password bool)
 	// ACLLog returns the node's log and the session's user, which is nil if it is unrestricted.
 	ACLLog() (*Log, *User)
-	// DenyReason is [User.DenyReason] with the rules of the change feed. u is nil for a user default
-	// that ACL does not define.
+	// DenyReason is [User.DenyReason] with the rules of the change feed. u is nil for a user
+	// default that ACL does not define.
 	DenyReason(u *User, cmd *commands.Command, args [][]byte) string
 	// ChangeUsers applies rules to the named replicated users, or deletes them if rules is nil. It
 	// returns the number of users that have changed, or the error for the client.
