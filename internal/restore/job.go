@@ -227,13 +227,31 @@ func (j *job) countUndone(ctx context.Context, restored wal.Report) error {
 	if req.ToLSN == 0 && req.Counted == nil { // the nodes count what follows a time
 		return nil
 	}
-	return log.Walk(ctx, from, func(f *wal.Frame) error {
+	count := func(f *wal.Frame) error {
 		var kept wal.LSN
 		if f.Epoch == restored.End.Epoch {
 			kept = restored.End.LSN
 		}
+		from = f.End()
 		return copies.AddChanges(&req.Archived, f, kept)
-	})
+	}
+	if err := log.Walk(ctx, from, count); err != nil || newest != nil || !j.readsCopyOfOwn() {
+		return err
+	}
+	// The copy may be older than a revocation that the group's own archive has (R43).
+	own, err := j.own.Log(ctx)
+	if err != nil || !own.End().Ahead(from) {
+		return err
+	}
+	return own.Walk(ctx, from, count)
+}
+
+// readsCopyOfOwn reports whether the source has the history of the group's own archive, but is in
+// another place.
+func (j *job) readsCopyOfOwn() bool {
+	req := j.record.Request
+	isSource := func(id string) bool { return slices.Contains(req.Source, id) }
+	return j.own != nil && j.source.URL != OwnArchive(j.config).URL && slices.ContainsFunc(req.Expected, isSource)
 }
 
 // openLaterGeneration returns the newest generation that has replaced the restored one, or nil. The

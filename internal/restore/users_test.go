@@ -13,6 +13,7 @@ import (
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
+	"repld/wal"
 )
 
 func TestUsersOfAnotherClusterNeedConsent(t *testing.T) {
@@ -71,5 +72,25 @@ func TestLaterGenerationIsFoundUnderAnyURL(t *testing.T) {
 	j.copy.Archive = first
 	if newest, err := j.openLaterGeneration(t.Context()); err != nil || newest == nil || newest.Generation() != 2 {
 		t.Errorf("got %v, %v", newest, err)
+	}
+}
+
+// R43: an off-site copy may end before changes of users that the group's own archive has.
+func TestOwnArchiveContinuesAnOlderCopy(t *testing.T) {
+	offSite, log := t.TempDir(), eightRecords(t)
+	for history, want := range map[string]wal.LSN{"FIRST": 8, "ANOTHER": 5} {
+		c := &config.Config{Cluster: "shop", Group: "default"}
+		o := Options{Process: c, FS: vfs.NewMem()}
+		o.From = "file://" + offSite
+		j := o.newJob(c)
+		j.copy.Archive = log.Archive(offSite, log.Frames[:5]...)
+		j.own = log.Archive(t.TempDir(), log.Frames...)
+		req := &admin.RestoreRequest{ToLSN: 3, Source: []string{"FIRST"}, Expected: []string{history}}
+		j.record.Request = req
+		target := log.Frames[2].End()
+		must(t, j.countUndone(t.Context(), wal.Report{Start: target, End: target}))
+		if got := req.Archived; got.End.LSN != want || got.Writes != uint64(want-3) {
+			t.Errorf("beside the history %s: %+v", history, got)
+		}
 	}
 }
