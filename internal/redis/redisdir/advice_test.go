@@ -266,6 +266,9 @@ func TestDeletionIsNoticedHoweverTheNodeStops(t *testing.T) {
 		}
 		_, err := f.Pending()
 		f.requireError(err, "was deleted")
+		if strings.Contains(err.Error(), "put the file back") != killedInSave { // it would be foreign
+			t.Errorf("the advice is %v", err)
+		}
 		f.must(files.Save(both, export("saved", 5)))
 		f.serve(5)
 	}

@@ -99,9 +99,12 @@ func (d Dir) judge(s survey) (source string, err error) {
 
 // deletedError names the steps for both reasons to delete a file: to erase the keys, or any other.
 func (d Dir) deletedError(s survey) error {
-	keep := "put the file back, or run: rm " + shellWord(d.recordPath())
+	keep := "run: rm " + shellWord(d.recordPath())
 	if s.anyFile {
-		keep = "put the file back, or " + d.MoveAway()
+		keep = d.MoveAway()
+	}
+	if f, _ := find(s.record.Files, s.deletedName); f.Size >= 0 { // see [Files.accept]
+		keep = "put the file back, or " + keep
 	}
 	erase := "keep them at first, start the node, send FLUSHALL, and run replctl purge"
 	if !d.Replicated {
