@@ -177,6 +177,25 @@ const exportHeader = "# replctl user export"
 // file. Another group with that file would otherwise admit it (R43).
 const removedPrefix = "# removed: "
 
+// checkExport refuses users whose stored rules are not the ones in force. Those may have a revoked
+// password, which another group would accept after an import (R43).
+func (l userListing) checkExport() error {
+	if l.Differing != nil {
+		return usageError("the groups differ in %s: select one with --group NAME", strings.Join(l.Differing, ", "))
+	}
+	var hidden []string
+	for _, u := range l.Users {
+		if slices.Contains(l.InFile, u.Name) {
+			hidden = append(hidden, u.Name)
+		}
+	}
+	if hidden != nil {
+		return admin.RefusedErrorf("client.acl_file hides %s, so the export could have former passwords: "+
+			"first run replctl user adopt %s", strings.Join(hidden, ", "), strings.Join(hidden, " "))
+	}
+	return nil
+}
+
 // exportText returns the contents of an exported file.
 func (l userListing) exportText() []byte {
 	text := []byte(exportHeader + "\n")
@@ -202,8 +221,8 @@ ACL file. If the groups differ, select one with --group.`,
 				if err != nil {
 					return err
 				}
-				if l.Differing != nil {
-					return usageError("the groups differ in %s: select one with --group NAME", strings.Join(l.Differing, ", "))
+				if err := l.checkExport(); err != nil {
+					return err
 				}
 				err = createPrivateFile(args[0], l.exportText())
 				a.reportAction(ctx, a.group, admin.Action{

@@ -104,3 +104,15 @@ func TestAdoptBesideASilentNodeIsDegraded(t *testing.T) {
 		}
 	}
 }
+
+// R43: on release 0.9.0, a new password in the line of an adopted user has revoked the stored one.
+func TestExportRefusesAHiddenUser(t *testing.T) {
+	l := userListing{Users: []listedUser{{Name: "app"}}, InFile: []string{"app", "exporter"}}
+	if err := l.checkExport(); err == nil || !strings.HasSuffix(err.Error(), "replctl user adopt app") {
+		t.Errorf("got %v", err)
+	}
+	l.InFile = l.InFile[1:] // as after that command
+	if err := l.checkExport(); err != nil {
+		t.Error(err)
+	}
+}
