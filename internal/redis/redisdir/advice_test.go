@@ -266,7 +266,7 @@ func TestDeletionIsNoticedHoweverTheNodeStops(t *testing.T) {
 		}
 		_, err := f.Pending()
 		f.requireError(err, "was deleted")
-		if strings.Contains(err.Error(), "put the file back") != killedInSave { // it would be foreign
+		if strings.Contains(err.Error(), "put the file back") != killedInSave {
 			t.Errorf("the advice is %v", err)
 		}
 		f.must(files.Save(both, export("saved", 5)))
