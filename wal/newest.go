@@ -62,6 +62,21 @@ func findLostSegment(fs vfs.FS, dir string, last uint64) (string, error) {
 	return s.path, nil
 }
 
+// isShortened reports whether the segment of the marker ends inside a write, which no crash causes:
+// a file has its size before it is used, and grows only for a first frame that exceeds it. Removing
+// the marker accepts the loss. o.SegmentBytes is 0 if it is unknown.
+func isShortened(o Options, seq uint64, w *frameWalker, st peekedFrame) (bool, error) {
+	end := st.off + st.head.Size()
+	mayGrow := w.off == segmentHeaderSize && end+HeaderSize > o.SegmentBytes
+	inFrame := st.headOK && end > w.win.limit && !mayGrow
+	inHeader := st.found == foundShort && w.begin > segmentHeaderSize // else the first terminator
+	if !inFrame && !inHeader {
+		return false, nil
+	}
+	newest, err := readNewest(o.FS, o.Dir)
+	return newest == seq, err
+}
+
 // markRecovered brings the marker up to date. A full disk must not keep the log from opening, so a
 // failure is only logged: the marker is then missing, or names an earlier segment.
 func (r *recoverer) markRecovered() {
