@@ -212,7 +212,9 @@ func (r restoreReport) writeSideEffects(w io.Writer, g restore.GroupResult) {
 func (r restoreReport) writeSalvage(w io.Writer) {
 	retain := r.o.Process.Archive.Retain
 	offered := func(g restore.GroupResult) bool { return g.Branch.Writes > 0 && g.Branch.NotSaved == "" }
-	if slices.ContainsFunc(r.Groups, func(g restore.GroupResult) bool { return g.Branch.Awaits != nil && !g.Earlier }) {
+	// The salvage of an earlier run may have ended.
+	waits := func(g restore.GroupResult) bool { return g.WritesRefused || (g.Branch.Awaits != nil && !g.Earlier) }
+	if slices.ContainsFunc(r.Groups, waits) {
 		fmt.Fprintln(w, "WRITES ARE REFUSED until the salvage has ended; replctl status also shows how to give it up")
 	}
 	switch {

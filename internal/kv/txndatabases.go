@@ -100,7 +100,9 @@ func (t *Txn) FlushDB() error {
 		return t.err
 	case n == t.totalKeys():
 		return t.Clear()
-	case n > t.q.maxPointDeletes:
+	}
+	t.noteTakesBeforeFlush(t.db)
+	if n > t.q.maxPointDeletes {
 		if s, ok := t.unusedKeyspace(); ok {
 			if err := t.requireFormatV2(); err != nil {
 				return err

@@ -52,6 +52,19 @@ func (t *Txn) markMoved(row []byte) {
 	}
 }
 
+// noteTakesBeforeFlush names the keys of a database, or of all for [NoDatabase], from which the
+// record has taken. A flush hides their changes, so what was taken would return without a warning.
+func (t *Txn) noteTakesBeforeFlush(flushed int) {
+	for i := range t.changes {
+		c := &t.changes[i]
+		s, key := layout.SplitKeyRow(c.row)
+		db := t.mapping.Database(s)
+		if c.loss&layout.LostToClient != 0 && !c.created && db >= 0 && (db == flushed || flushed == NoDatabase) {
+			t.addOrigin((layout.LostValue | layout.LostToClient).NoteFor(db, key))
+		}
+	}
+}
+
 // changeOf returns the record's change of a meta row, or nil.
 func (t *Txn) changeOf(row []byte) *change {
 	if n := len(t.changes); n > 0 && string(t.changes[n-1].row) == string(row) {
@@ -95,7 +108,9 @@ func (t *Txn) appendLossNotes(notes [][]byte) [][]byte {
 	}
 	dropsMoved := t.dropsMoved()
 	first := t.changes[0].loggedLoss(dropsMoved)
-	needed, same := first != 0, true
+	// Once a note names a key, none stands for all.
+	same := !slices.ContainsFunc(t.origins, func(note []byte) bool { return note[0] == layout.NoteLoss })
+	needed := first != 0
 	for i := range t.changes {
 		c := &t.changes[i]
 		needed = needed || c.deleted || !c.entry.Type.IsString()

@@ -156,3 +156,24 @@ func testKeysInUseAroundMistake(t *testing.T) {
 	}
 	c.runAll("HLEN again = :2; HLEN steps = :2")
 }
+
+// R37: a flush does not hide what its transaction has taken, in any of its three forms.
+func TestTakeBeforeFlushIsNamed(t *testing.T) {
+	for name, c := range map[string][2]string{
+		"all keys":       {"", "FLUSHALL"},
+		"each key":       {"SELECT 1; SET other 1; SELECT 0", "FLUSHDB"},
+		"other keyspace": {"SELECT 1; SET other 1; SELECT 0; MSET " + strings.Join(fieldNames("f", 2400), " "), "FLUSHDB"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				a := startThreeNodes(t, nil).nodes["a"]
+				a.inlineClient().runAll(c[0] + `; MSET k:a 1 k:voucher 1; RPUSH k:jobs MANY;
+					MULTI; GETDEL k:voucher; LPOP k:jobs;` + c[1] + "; SET new 1; EXEC")
+				want := []string{"k:jobs emptied", "k:voucher emptied"}
+				if got, restored := a.verdictsOf(a.keysBefore("CLEAR", "k:*")); !slices.Equal(got, want) || restored != 3 {
+					t.Errorf("%d keys would return, with %q", restored, got)
+				}
+			})
+		})
+	}
+}

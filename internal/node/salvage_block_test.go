@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -143,6 +144,70 @@ func TestHeldKeysKeepWritesRefused(t *testing.T) {
 				n.t.Errorf("%+v", got)
 			}
 			n.inlineClient().runAll("MGET user next new:8 boat = 7 1 x x; HGET pier n = 1; LRANGE jobs 0 -1 = b")
+		},
+	}.run)
+}
+
+// R37: giving up an interrupted salvage would leave parts of transactions.
+func TestInterruptedSalvageIsNotGivenUp(t *testing.T) {
+	var transfers strings.Builder
+	for i := range 300 {
+		fmt.Fprintf(&transfers, "MSET k%d %d k%d %[2]d;", i, i, i+1)
+	}
+	for _, way := range []string{"complete", "force"} {
+		c := salvageCase{suffix: transfers.String(), keys: "none", then: func(c *cluster, req admin.SalvageRequest) {
+			n := c.nodes["c"]
+			awaited := rules.Awaited{Cluster: n.o.Cluster, Ranges: []admin.AwaitedRange{{Name: req.Name}}}
+			n.storeAwaited(awaited.Encode())
+			req.Keys = "k*"
+			n.group.Salvage.PartBytes = 4096
+			ctx, interrupt := context.WithCancel(n.t.Context())
+			defer interrupt()
+			_, _ = n.group.Salvage.Salvage(ctx, req, func(e admin.Event) {
+				if strings.HasPrefix(e.Message, "keys: part 1 ") || strings.HasPrefix(e.Message, "connected keys") {
+					if n.inlineClient().do("DBSIZE") != ":0" {
+						interrupt()
+					}
+				}
+			})
+			giveUp := admin.SalvageRequest{Name: req.Name, GiveUp: true}
+			_, err := n.group.Salvage.Salvage(n.t.Context(), giveUp, ignore)
+			if want := "`replctl salvage apply default/" + req.Name + " --keys 'k*'`"; !strings.Contains(fmt.Sprint(err), want) {
+				n.t.Fatalf("got %v, want %s", err, want)
+			}
+			if giveUp.Force = way == "force"; !giveUp.Force {
+				n.salvage(n.t, req)
+				n.inlineClient().runAll("DBSIZE = :301")
+			}
+			n.salvage(n.t, giveUp)
+			n.inlineClient().runAll("SET new 1")
+		}}
+		t.Run(way, func(t *testing.T) { bubble.Test(t, c.run) })
+	}
+}
+
+// A repeated salvage reports only what is left to do.
+func TestSalvageReportsNoFalseProblem(t *testing.T) {
+	bubble.Test(t, salvageCase{
+		before: "MSET x 100 y 100 z 100 count 5",
+		suffix: `DEL count; INCR count; MULTI; DECR x; INCR y; EXEC; MULTI; DECR y; INCR z; EXEC`,
+		except: "DEL count", keys: "[cxy]*", conflicts: "count x",
+		then: func(c *cluster, req admin.SalvageRequest) {
+			n := c.nodes["c"]
+			if got := n.salvage(n.t, req); got.Partial != 0 {
+				n.t.Errorf("nothing was written, but: %+v", got.Transactions)
+			}
+			req.Keys, req.Resolve = "count", admin.ResolveAdd
+			n.salvage(n.t, req)
+			req.Keys, req.Resolve = "", ""
+			if got := n.salvage(n.t, req); got.Conflicts+got.Partial != 0 {
+				n.t.Errorf("after the resolution: %+v", got)
+			}
+			req.Except, req.Apply = "", false
+			if got := n.salvage(n.t, req); got.Conflicts != 1 {
+				n.t.Errorf("the resolution counts for other exceptions: %+v", got)
+			}
+			n.inlineClient().runAll("MGET count x y z = 6 99 100 101")
 		},
 	}.run)
 }

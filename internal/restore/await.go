@@ -108,6 +108,9 @@ func (g *runningGroup) shortfall(ctx context.Context) (lacks shortfall, err erro
 	if admin.CodeOf(err) == admin.CodeFailed {
 		return shortfall{text: "it is not open yet"}, nil
 	}
+	g.result.WritesRefused = slices.ContainsFunc(st.Nodes, func(n admin.NodeStatus) bool {
+		return n.AwaitedSalvage != ""
+	})
 	switch {
 	case err != nil:
 	case g.config.Sharded():

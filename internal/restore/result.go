@@ -30,6 +30,9 @@ type GroupResult struct {
 	Standbys  []admin.PreparedStandby `json:"standbys,omitempty"`
 	Kept      string                  `json:"kept,omitempty"` // the state that a plan leaves
 
+	// WritesRefused is set if the group awaited a salvage when it was last asked.
+	WritesRefused bool `json:"writes_refused,omitempty"`
+
 	witnesses []string // of a shard
 }
 

@@ -102,6 +102,8 @@ func TestTransfersDuringRollback(t *testing.T) {
 
 	n := c.active()
 	c.find(c.shell(n, "replctl restore --in-place --before 'DEL hit:*' --force", 0), "WRITES ARE REFUSED")
+	c.find(c.shell(n, "replctl restore --in-place --before 'DEL hit:*' --force", 0),
+		"(?s)already restored.*WRITES ARE REFUSED")
 	spared.await(t, true)
 	password := filepath.Join(t.TempDir(), "password")
 	cluster.Must(t, os.WriteFile(password, []byte(strings.Repeat("secret", 8)), 0o600))

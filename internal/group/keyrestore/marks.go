@@ -74,8 +74,8 @@ func (all *marks) fateOf(name keychange.Name) (fate, error) {
 	return m.Fate, err
 }
 
-func (all *marks) setFate(name keychange.Name, f fate) error {
-	return all.update(name, func(m *mark) { m.Fate = f })
+func (all *marks) updateFate(name keychange.Name, change func(*fate)) error {
+	return all.update(name, func(m *mark) { change(&m.Fate) })
 }
 
 func (all *marks) eachFate(db int, fn func(keychange.Name, fate) error) error {

@@ -1,7 +1,6 @@
 package keyrestore
 
 import (
-	"cmp"
 	"slices"
 
 	"repld/internal/kv"
@@ -14,7 +13,7 @@ import (
 // fateTable holds the fates of the keys that records have named.
 type fateTable interface {
 	fateOf(keychange.Name) (fate, error)
-	setFate(keychange.Name, fate) error
+	updateFate(keychange.Name, func(*fate)) error
 	eachFate(db int, fn func(keychange.Name, fate) error) error
 }
 
@@ -45,6 +44,11 @@ func (t *tracer) add(lsn wal.LSN, changes keychange.Record) error {
 	if changes.Conversion {
 		return nil
 	}
+	for _, name := range changes.TakenBeforeFlush() { // in doubt, even if another record removes it
+		if err := t.table.updateFate(name, func(f *fate) { f.Losses |= mayBeTaken }); err != nil {
+			return err
+		}
+	}
 	for _, e := range changes.Databases {
 		if err := t.addFlush(lsn, e); err != nil {
 			return err
@@ -73,10 +77,9 @@ func (t *tracer) add(lsn wal.LSN, changes keychange.Record) error {
 		}
 	}
 	for _, former := range t.renames.Add(lsn, changes, t.selected.has) {
-		f, err := t.table.fateOf(former.Name)
 		c := t.changeOf(lsn, &keychange.Key{Name: former.Name, Deleted: true, Loss: layout.LostValue}, changes.Origin)
-		f.lose(change{lsn: former.Until, loss: c.loss})
-		if err := cmp.Or(err, t.table.setFate(former.Name, f)); err != nil {
+		c.lsn = former.Until
+		if err := t.table.updateFate(former.Name, func(f *fate) { f.lose(c) }); err != nil {
 			return err
 		}
 	}
@@ -174,7 +177,7 @@ func (t *tracer) addKey(k *keychange.Key, c change, other layout.RestoreSource) 
 	if f == stored { // the table is on disk
 		return nil
 	}
-	return t.table.setFate(k.Name, f)
+	return t.table.updateFate(k.Name, func(old *fate) { *old = f })
 }
 
 func (t *tracer) addInside(k *keychange.Key, c change, other layout.RestoreSource, f *fate) error {

@@ -20,7 +20,9 @@ type fateMap map[keychange.Name]fate
 
 func (m fateMap) fateOf(name keychange.Name) (fate, error) { return m[name], nil }
 
-func (m fateMap) setFate(name keychange.Name, f fate) error {
+func (m fateMap) updateFate(name keychange.Name, change func(*fate)) error {
+	f := m[name]
+	change(&f)
 	m[name] = f
 	return nil
 }

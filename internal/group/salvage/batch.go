@@ -44,6 +44,8 @@ func (s *job) splitBatch(ctx context.Context, seen *conflictScanner, batch []lin
 		s.noteObstacles(batch[0])
 		return nil
 	}
+	s.isSplitting = true
+	defer func() { s.isSplitting = false }()
 	for single := range slices.Chunk(batch, 1) {
 		if err := s.writeBatch(ctx, seen, single); err != nil {
 			return err
@@ -72,6 +74,9 @@ func (s *job) decideBatch(t *kv.Txn, batch []linkedKeys) error {
 	}
 	if !s.writes() {
 		return errOnlyDecided
+	}
+	if s.writesPartOfComponent(batch) {
+		return s.markUnfinished(t)
 	}
 	return nil
 }

@@ -29,7 +29,12 @@ type component struct {
 	records  int    // that connect them
 	selected bool   // --keys selects one of them
 	obstacle string // why none of its keys is written, or ""
+	// isWritten is set if this or an earlier salvage changes one of the selected keys.
+	isWritten bool
 }
+
+// isUnwritten reports whether all keys are left as they were because of an obstacle.
+func (c *component) isUnwritten() bool { return c != nil && c.obstacle != "" && !c.isWritten }
 
 // isSmall reports whether the keys are decided and written in one record. Those of a larger
 // component are all decided before the first is written.
@@ -141,13 +146,12 @@ func (k *netEffect) hasExpiredAnyway(now time.Time) bool {
 func (s *job) holdBack(u linkedKeys) (isOverridden bool) {
 	for _, k := range u {
 		c := s.connections.of(k.Name)
-		deletes := k.verdict == admin.SalvageExpired && !k.touched && k.current.Type != 0
 		skipped := s.connections.besideSkipped[hashName(k.Name)]
 		switch {
-		case c == nil || (c.obstacle == "" && skipped == 0) || (k.verdict != admin.SalvageApply && !deletes):
+		case c == nil || (c.obstacle == "" && skipped == 0) || !k.changesState():
 		case s.req.Resolve == admin.ResolveReplace, s.req.Resolve == admin.ResolveKeep && skipped == 0:
 			// A deletion may be the mistake.
-			isOverridden = isOverridden || (!k.deleted() && !deletes)
+			isOverridden = isOverridden || (!k.deleted() && k.verdict == admin.SalvageApply)
 		case skipped != 0:
 			k.verdict, k.reason = admin.SalvageConflict, fmt.Sprintf(reasonBesideSkipped, skipped)
 		case s.phase != phaseTargets:
@@ -156,6 +160,20 @@ func (s *job) holdBack(u linkedKeys) (isOverridden bool) {
 		}
 	}
 	return isOverridden
+}
+
+// writesPartOfComponent reports whether a batch changes a component that takes several records.
+func (s *job) writesPartOfComponent(batch []linkedKeys) bool {
+	return slices.ContainsFunc(slices.Concat(batch...), func(k *netEffect) bool {
+		c := s.connections.of(k.Name)
+		return c != nil && (s.isSplitting || !c.isSmall()) && k.changesState()
+	})
+}
+
+// changesState reports whether the key's verdict writes or deletes it.
+func (k *netEffect) changesState() bool {
+	deletes := k.verdict == admin.SalvageExpired && !k.touched && k.current.Type != 0
+	return k.verdict == admin.SalvageApply || deletes
 }
 
 // orderByComponent makes the units of each small component adjacent, with its sources last.

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
@@ -51,6 +52,28 @@ const markSetting = "salvage"
 
 func (s *job) mark(t *kv.Txn) error { return t.StoreSetting(markSetting, s.suffix.to.String()) }
 
+// resolvedSetting marks a record that resolves conflicts, with the exceptions of its run. Under
+// other exceptions, the suffix may have changes of its keys that the resolution lacks.
+const resolvedSetting = "salvage-resolved"
+
+func (s *job) exceptionsText() string {
+	return fmt.Sprintf("%q", slices.Compact(slices.Sorted(slices.Values(s.req.Exceptions()))))
+}
+
+// storedSetting returns the value that a record gives a setting, if it does.
+func storedSetting(r wal.Record, name string) (value string, ok bool) {
+	parsed, _ := layout.Parse(r.Kind, r.Payload) // the record has been decoded before
+	row := layout.SettingRow(name)
+	for rest := parsed.Ops; len(rest) > 0; {
+		var op layout.Operation
+		op, rest, _ = layout.NextOperation(rest)
+		if op.Kind == layout.KindSet && bytes.Equal(op.Key, row) {
+			return strings.TrimPrefix(string(op.Value), "\x00"), true
+		}
+	}
+	return "", false
+}
+
 // recordWriter says what has written a record of the history.
 type recordWriter int
 
@@ -63,22 +86,15 @@ const (
 
 // writerOf compares the mark of a record with the end of a suffix.
 func writerOf(r wal.Record, end wal.Position) recordWriter {
-	parsed, _ := layout.Parse(r.Kind, r.Payload) // the record has been decoded before
-	row := layout.SettingRow(markSetting)
-	for rest := parsed.Ops; len(rest) > 0; {
-		var op layout.Operation
-		op, rest, _ = layout.NextOperation(rest)
-		switch {
-		case op.Kind != layout.KindSet || !bytes.Equal(op.Key, row):
-		case bytes.HasSuffix(op.Value, []byte(end.String())):
-			return salvageOfThis
-		case bytes.HasPrefix(op.Value, fmt.Appendf(nil, "\x00%d/", end.Epoch)):
-			return salvageOfSameLog
-		default:
-			return salvageOfOther
-		}
+	switch mark, ok := storedSetting(r, markSetting); {
+	case !ok:
+		return unmarkedWriter
+	case strings.HasSuffix(mark, end.String()):
+		return salvageOfThis
+	case strings.HasPrefix(mark, fmt.Sprintf("%d/", end.Epoch)):
+		return salvageOfSameLog
 	}
-	return unmarkedWriter
+	return salvageOfOther
 }
 
 func checkResolution(req admin.SalvageRequest) error {
@@ -150,7 +166,7 @@ func (s *job) resolve(t *kv.Txn, k *netEffect) (bool, error) {
 	if k.verdict != admin.SalvageApply {
 		return true, nil
 	}
-	if err := s.mark(t); err != nil {
+	if err := cmp.Or(s.mark(t), t.StoreSetting(resolvedSetting, s.exceptionsText())); err != nil {
 		return true, err
 	}
 	if how.Combines() && (k.current.Type != 0 || k.entry.Type == kv.TypeStream) {

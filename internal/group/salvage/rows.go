@@ -45,6 +45,7 @@ type netEffect struct {
 	maybeSalvaged bool         // by a salvage of another suffix, or one without marks
 	salvaged      bool         // a salvage of this suffix has written it
 	lastWriter    recordWriter // of the last modification
+	resolved      bool         // the last modification has resolved its conflict
 	inOtherRange  bool         // changed by records that a later restore has undone
 
 	exceptedExpiry   int64 // the expiry time that the last excepted change left

@@ -73,7 +73,8 @@ type job struct {
 	// unwritten is indexed by hashName: what the key receives up to this LSN is not written.
 	unwritten map[uint64]wal.LSN
 
-	holdsChain bool // a component of several records is held back
+	holdsChain  bool // a component of several records is held back
+	isSplitting bool // each unit gets a record of its own, even in a small component
 
 	phase          phase
 	newlyUnwritten bool // the phase has added to unwritten
@@ -242,6 +243,10 @@ func (s *job) reportKeys(keys netEffects) {
 	for _, k := range keys {
 		if !s.selectsKey(k.Name) {
 			continue
+		}
+		// Not in its verdict, so that another --resolve can still replace the first.
+		if k.resolved && k.reason == reasonTouched {
+			k.verdict, k.reason = admin.SalvageSame, "resolved by an earlier run"
 		}
 		item := admin.SalvageItem{Database: k.Database, Key: shortKey(k.Key), Op: "set",
 			Bytes: k.bytes(), LSN: k.lsn, Verdict: k.verdict, Reason: k.reason}

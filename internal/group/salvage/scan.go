@@ -17,12 +17,16 @@ type historyCursor struct {
 	at      wal.Position // it has read up to here
 	// carried is the number of upcoming records that a point-in-time promotion rewrote. They belong
 	// to the old history.
-	carried   int
-	suffixEnd wal.Position
+	carried    int
+	suffixEnd  wal.Position
+	exceptions string // see [resolvedSetting]
 }
 
 func (s *job) newHistoryCursor() historyCursor {
-	return historyCursor{service: s.Service, at: s.suffix.fork, carried: s.shared, suffixEnd: s.suffix.to}
+	return historyCursor{
+		service: s.Service, at: s.suffix.fork, carried: s.shared, suffixEnd: s.suffix.to,
+		exceptions: s.exceptionsText(),
+	}
 }
 
 // readTo calls fn for each further write up to lsn.
@@ -43,6 +47,10 @@ func (c *historyCursor) readTo(ctx context.Context, lsn wal.LSN, fn func(partRec
 			}
 			decoded := partRecord{Record: changes, Removal: isRemoval(changes)}
 			decoded.Writer = writerOf(r, c.suffixEnd)
+			if decoded.Writer == salvageOfThis {
+				exceptions, _ := storedSetting(r, resolvedSetting)
+				decoded.Resolves = exceptions == c.exceptions
+			}
 			return fn(decoded)
 		})
 	})
@@ -88,7 +96,7 @@ func (h *conflictScanner) scanRecord(r partRecord) {
 	for _, e := range changes.Databases {
 		for _, k := range h.keys {
 			if k.AffectedBy(e) {
-				k.touched, k.reapplied = true, false
+				k.touched, k.reapplied, k.resolved = true, false, false
 			}
 		}
 	}
@@ -102,7 +110,7 @@ func (h *conflictScanner) scanRecord(r partRecord) {
 			k.touched, k.reapplied, k.trimmed = true, !k.touched && k.isWrittenBy(changed), false
 			k.salvaged = k.salvaged || r.Writer == salvageOfThis
 			k.maybeSalvaged = k.maybeSalvaged || r.Writer > salvageOfThis || k.reapplied
-			k.lastWriter = r.Writer
+			k.lastWriter, k.resolved = r.Writer, r.Resolves
 		}
 	}
 	for _, changed := range changes.Libraries {

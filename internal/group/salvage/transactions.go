@@ -22,6 +22,9 @@ const (
 
 // noteUnapplied remembers a key of which the salvage leaves out some or all changes.
 func (s *job) noteUnapplied(k *netEffect) {
+	if c := s.connections.of(k.Name); c != nil {
+		c.isWritten = c.isWritten || k.changesState() || k.salvaged || k.maybeSalvaged
+	}
 	switch {
 	case k.verdict == admin.SalvageConflict && !k.salvaged:
 		s.conflicts.add(k.Name)
@@ -108,7 +111,7 @@ func (s *job) whySkipped(k *keychange.Key) string {
 		return "excluded"
 	case !s.selectsKey(k.Name):
 		return reasonNotSelected
-	case s.conflicts.has(k.Name):
+	case s.conflicts.has(k.Name), s.connections.of(k.Name).isUnwritten(): // even if it needs no write
 		return admin.SalvageConflict
 	case s.outlived.has(k.Name):
 		return admin.SalvageExpired

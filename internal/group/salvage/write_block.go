@@ -1,8 +1,10 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
@@ -77,7 +79,7 @@ func (b *WriteBlock) Describe(state kv.Settings) (string, error) {
 			"not salvaged; apply those of `replctl salvage list`, and then accept new ones with `%s`",
 			rules.AwaitedSetting, command("give-up")), nil
 	}
-	apply, how := command("apply"), "to reapply them, add --except for the mistake to"
+	apply, how := command("apply"), "to reapply them, add --except for the mistake, if it is in this group, to"
 	if r.Except != "" {
 		apply, how = apply.With("--except", r.Except), "to reapply them, run"
 	}
@@ -88,26 +90,76 @@ func (b *WriteBlock) Describe(state kv.Settings) (string, error) {
 // lift ends the wait for the range that has one of the names, and reports whether there was one.
 func (b *WriteBlock) lift(t *kv.Txn, names ...string) (bool, error) {
 	awaited, _, err := b.read(t)
-	before := len(awaited.Ranges)
-	for _, name := range names {
-		awaited = awaited.Without(name)
-	}
-	if err != nil || len(awaited.Ranges) == before {
+	if err != nil || !slices.ContainsFunc(awaited.Ranges, rules.IsNamed(names...)) {
 		return false, err
 	}
 	t.CountAsDeletion() // so that a full disk cannot prevent it
-	return true, t.StoreSetting(rules.AwaitedSetting, awaited.Encode())
+	return true, t.StoreSetting(rules.AwaitedSetting, awaited.Without(names...).Encode())
+}
+
+// rangeNames returns the names under which the group may await the job's range.
+func (s *job) rangeNames() []string {
+	return []string{s.req.Name, wal.DivergedName(s.suffix.from, s.suffix.to)}
+}
+
+// command returns the command that repeats the job.
+func (s *job) command() string {
+	line := cmdline.Line{"replctl", "salvage", "apply", s.o.Block.Group + "/" + s.req.Name}
+	for _, except := range s.req.Exceptions() {
+		line = line.With("--except", except)
+	}
+	if s.req.Keys != "*" || s.req.Resolve != "" {
+		for _, pattern := range append([]string{s.req.Keys}, s.req.MoreKeys...) {
+			line = line.With("--keys", pattern)
+		}
+	}
+	if s.req.Resolve != "" {
+		line = line.With("--resolve", string(s.req.Resolve))
+	}
+	return line.String()
+}
+
+// updateUnfinished passes [admin.AwaitedRange.Unfinished] through fn, if the range is awaited.
+func (s *job) updateUnfinished(t *kv.Txn, fn func(string) string) error {
+	awaited, _, err := s.o.Block.read(t)
+	i := slices.IndexFunc(awaited.Ranges, rules.IsNamed(s.rangeNames()...))
+	if err != nil || i < 0 {
+		return err
+	}
+	r := &awaited.Ranges[i]
+	if next := fn(r.Unfinished); next != r.Unfinished {
+		r.Unfinished = next
+		return t.StoreSetting(rules.AwaitedSetting, awaited.Encode())
+	}
+	return nil
+}
+
+// markUnfinished is for a record that writes only a part of a [component].
+func (s *job) markUnfinished(t *kv.Txn) error {
+	return s.updateUnfinished(t, func(earlier string) string { return cmp.Or(earlier, s.command()) })
 }
 
 // endWait lifts the block of the range if the job has dealt with all of its keys, and adds to the
 // result whether clients can write.
 func (s *job) endWait(ctx context.Context) error {
-	// Transactions that share a key, such as a counter of ids, are held back together. A client
-	// that used the old counter would overwrite the keys of all of them.
-	isWhole := s.req.GiveUp || (s.req.Apply && s.req.Keys == "*" && s.req.Resolve == "" && !s.holdsChain)
+	hasAllKeys := s.req.Apply && s.req.Keys == "*" && s.req.Resolve == ""
+	finish := func(command string) string {
+		if hasAllKeys || (s.req.Apply && command == s.command()) {
+			return ""
+		}
+		return command
+	}
 	_, err := s.runTxn(ctx, func(t *kv.Txn) (err error) {
-		if isWhole {
-			s.result.WasAwaited, err = s.o.Block.lift(t, s.req.Name, wal.DivergedName(s.suffix.from, s.suffix.to))
+		if s.req.GiveUp && !s.req.Force {
+			err = s.checkFinished(t)
+		}
+		// Transactions that share a key, such as a counter of ids, are held back together. A client
+		// that used the old counter would overwrite the keys of all of them.
+		if err == nil && (s.req.GiveUp || (hasAllKeys && !s.holdsChain)) {
+			s.result.WasAwaited, err = s.o.Block.lift(t, s.rangeNames()...)
+		}
+		if err == nil {
+			err = s.updateUnfinished(t, finish)
 		}
 		if err == nil {
 			s.result.WritesRefused, err = s.o.Block.Describe(t)
@@ -115,6 +167,18 @@ func (s *job) endWait(ctx context.Context) error {
 		return err
 	})
 	return err
+}
+
+// checkFinished refuses to give up a range while clients would build on parts of transactions.
+func (s *job) checkFinished(state kv.Settings) error {
+	awaited, _, err := s.o.Block.read(state)
+	i := slices.IndexFunc(awaited.Ranges, rules.IsNamed(s.rangeNames()...))
+	if err != nil || i < 0 || awaited.Ranges[i].Unfinished == "" {
+		return err
+	}
+	return admin.RefusedErrorf("nothing was changed: a salvage of %s has not ended, and may have applied "+
+		"transactions in part; to complete it, run `%s`; only if that cannot succeed, accept those parts "+
+		"with --force", s.req.Name, awaited.Ranges[i].Unfinished)
 }
 
 // giveUp needs neither the records nor the archive, so it works when a salvage does not.

@@ -73,6 +73,9 @@ type Key struct {
 	// Evicted is true if eviction deletes the key, and Source if its value or one of its elements
 	// moves to another key. Only DecodeWithOrigin sets them.
 	Evicted, Source bool
+
+	isUnnoted   bool // the record has no [layout.NoteLoss]
+	isRewritten bool // the record deletes the meta row, and then writes it
 }
 
 // Library is the change of a function library.
@@ -102,11 +105,11 @@ func (k *Key) HasFullValue() bool {
 // mayHideLoss reports whether the rows of a change leave open that it has deleted something.
 func (k *Key) mayHideLoss() bool {
 	if k.Deleted || k.Entry.Type.IsString() {
-		return k.Deleted
+		return k.Deleted || k.isRewritten
 	}
 	isDeleted := func(e layout.Effect) bool { return e.Op == layout.OpDelete }
-	isRewritten := k.Entry.Rows == 0 || k.Assigned || k.Entry.Type == layout.TypeModule
-	return isRewritten || k.RangeRemoved || k.Groups || slices.ContainsFunc(k.Elements, isDeleted)
+	isWhole := k.Entry.Rows == 0 || k.Assigned || k.Entry.Type == layout.TypeModule
+	return isWhole || k.RangeRemoved || k.Groups || slices.ContainsFunc(k.Elements, isDeleted)
 }
 
 // Decode translates a record into key changes. The result is empty for a record without effects.
@@ -125,7 +128,8 @@ func Decode(r wal.Record) (Record, error) {
 	for _, k := range d.Keys {
 		k.Assigned = k.Assigned || d.mayHaveMoved(k)
 		k.RangeRemoved = slices.Contains(d.Shortened, k.Entry.Rows)
-		if k.Loss == layout.LostUnknown && !k.mayHideLoss() {
+		k.isUnnoted = k.Loss == layout.LostUnknown
+		if k.isUnnoted && !k.mayHideLoss() {
 			k.Loss = 0
 		}
 	}
@@ -136,7 +140,11 @@ func Decode(r wal.Record) (Record, error) {
 func DecodeAt(r wal.Record, written time.Time) (Record, error) {
 	changes, err := Decode(r)
 	for _, k := range changes.Keys {
-		k.Expired = k.Deleted && layout.ExpiredAt(k.OldExpireAt, written.UnixMilli())
+		hadExpired := layout.ExpiredAt(k.OldExpireAt, written.UnixMilli())
+		k.Expired = k.Deleted && hadExpired
+		if hadExpired && k.isUnnoted && k.Entry.Type.IsString() { // it has replaced nothing
+			k.Loss = 0
+		}
 	}
 	return changes, err
 }
@@ -158,6 +166,7 @@ func (d *decoder) add(e layout.Effect) {
 		d.Shortened = append(d.Shortened, e.ID)
 	case e.Row == layout.RowKey:
 		k := d.key(e)
+		k.isRewritten = k.isRewritten || k.Deleted
 		k.Meta, k.Deleted = true, e.Op == layout.OpDelete
 		k.Taken, k.Loss = e.IsTake(), e.Loss
 		k.Entry = layout.Entry{Type: e.Type, Value: e.Value, ExpireAt: e.ExpireAt, Rows: e.ID}

@@ -29,7 +29,27 @@ func DecodeWithOrigin(r wal.Record, written time.Time) (Record, error) {
 	for _, k := range c.Keys {
 		k.Evicted, k.Source = k.Deleted && c.Origin.Eviction, sources[k.Name]
 	}
+	// Without a note, any string of the record may be the target of a RENAME.
+	mayRename := slices.ContainsFunc(c.Keys, func(k *Key) bool {
+		return k.Source && (k.Deleted || k.Entry.Type.IsString())
+	})
+	for _, k := range c.Keys {
+		if mayRename && k.isUnnoted && k.Entry.Type.IsString() {
+			k.Loss = layout.LostUnknown
+		}
+	}
 	return c, nil
+}
+
+// TakenBeforeFlush returns the keys from which the record takes, and which it also flushes. Keys
+// lacks those changes. The record must be from [DecodeWithOrigin].
+func (c *Record) TakenBeforeFlush() (names []Name) {
+	for _, k := range c.Origin.Taken {
+		if name := (Name{k.Database, string(k.Key)}); slices.ContainsFunc(c.Databases, name.AffectedBy) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // FlushOf returns the effect of a FLUSHDB.

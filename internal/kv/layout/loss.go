@@ -8,6 +8,7 @@ package layout
 //	[Loss] · database · key   that key has it; the database is that after the record
 //
 // A record has at least one if it deletes a meta row, or writes that of another type than a string.
+// It also names each key from which it takes before it flushes the key's database.
 // Releases up to 0.9.0 write none, and one of them can be the active between two others. So each
 // record speaks only for itself. The length selects the form, so a new field needs another letter.
 const NoteLoss = 'D'

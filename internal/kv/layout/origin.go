@@ -44,6 +44,8 @@ type Origin struct {
 
 	Flushed []int       // see NoteFlushed
 	Sources []SourceKey // see NoteSource
+	// Taken are the keys that a [NoteLoss] names with [LostToClient].
+	Taken []SourceKey
 	// Restored is zero unless the record has a NoteRestored.
 	Restored RestoreSource
 	// Emptied are the databases whose key count the record sets to 0.
@@ -68,7 +70,7 @@ func (o Origin) CauseOf(e Effect) string {
 	return ""
 }
 
-// SourceKey is the key of a NoteSource.
+// SourceKey is the key of a NoteSource or a NoteLoss.
 type SourceKey struct {
 	Database int
 	Key      []byte
@@ -113,6 +115,10 @@ func ReadOrigin(r wal.Record) (o Origin, err error) {
 			o.Flushed = append(o.Flushed, int(note[1]))
 		case NoteSource:
 			o.Sources = append(o.Sources, SourceKey{int(note[1]), note[2:]})
+		case NoteLoss:
+			if len(note) > 2 && Loss(note[1])&LostToClient != 0 {
+				o.Taken = append(o.Taken, SourceKey{int(note[2]), note[3:]})
+			}
 		case NoteRaised:
 			if len(note) > 1 {
 				o.FormerVersion = int(note[1])

@@ -83,6 +83,8 @@ type SalvageRequest struct {
 	CheckExcept bool `json:"check_except,omitempty"`
 	// GiveUp salvages nothing, but lets clients write although a restore has undone the range.
 	GiveUp bool `json:"give_up,omitempty"`
+	// Force gives up even if an interrupted salvage has applied transactions in part.
+	Force bool `json:"force,omitempty"`
 }
 
 // Resolution is a way to resolve the conflicts of a salvage.

@@ -245,6 +245,9 @@ type Branch struct {
 type AwaitedRange struct {
 	Name   string `json:"name"`
 	Except string `json:"except,omitempty"`
+	// Unfinished is the command of a salvage that has written a part of some connected keys, until
+	// it has ended.
+	Unfinished string `json:"unfinished,omitempty"`
 }
 
 // AlarmRestoredMembers is raised while a restored shard lacks members.

@@ -34,9 +34,8 @@ func (n *keyNames) listOf(v admin.KeyVerdict) *[]admin.ListedKey {
 		return &n.shrunk
 	case admin.KeyEmptied:
 		return &n.emptied
-	default:
-		return &n.notReturned
 	}
+	return &n.notReturned
 }
 
 // add adds keys. With onlyPrinted, it drops those that the text will not have.

@@ -56,12 +56,20 @@ func (a Awaited) With(cluster string, last admin.Branch) Awaited {
 	return Awaited{Cluster: cluster, History: last.History, Ranges: slices.Concat(last.Awaits, a.Ranges)}
 }
 
-// Without returns a without a range. A later restore can move the start of one, so only the end of
-// its name counts.
-func (a Awaited) Without(name string) Awaited {
-	_, end, _ := strings.Cut(name, "-")
-	hasEnd := func(r admin.AwaitedRange) bool { return strings.HasSuffix(r.Name, "-"+end) }
-	a.Ranges = slices.DeleteFunc(slices.Clone(a.Ranges), hasEnd)
+// IsNamed returns a test for the range that has one of the names. A later restore can move the
+// start of a range, so only the end of its name counts.
+func IsNamed(names ...string) func(admin.AwaitedRange) bool {
+	return func(r admin.AwaitedRange) bool {
+		return slices.ContainsFunc(names, func(name string) bool {
+			_, end, _ := strings.Cut(name, "-")
+			return strings.HasSuffix(r.Name, "-"+end)
+		})
+	}
+}
+
+// Without returns a without the range that has one of the names.
+func (a Awaited) Without(names ...string) Awaited {
+	a.Ranges = slices.DeleteFunc(slices.Clone(a.Ranges), IsNamed(names...))
 	return a
 }
 

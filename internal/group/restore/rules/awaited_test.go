@@ -19,11 +19,11 @@ func TestAwaitedRanges(t *testing.T) {
 		got  Awaited
 		want string
 	}{
-		"next active":  {stored.With("shop", first), "[{5-9-a }]"},
-		"later member": {stored.With("shop", admin.Branch{}), "[{5-9-a }]"},
+		"next active":  {stored.With("shop", first), "[{5-9-a  }]"},
+		"later member": {stored.With("shop", admin.Branch{}), "[{5-9-a  }]"},
 		"salvaged":     {stored.Without("7-9-a").With("shop", first), "[]"},
-		"other range":  {stored.Without("5-19-a"), "[{5-9-a }]"},
-		"next restore": {stored.With("shop", restore("B", "3-6-b")), "[{3-6-b } {5-9-a }]"},
+		"other range":  {stored.Without("5-19-a"), "[{5-9-a  }]"},
+		"next restore": {stored.With("shop", restore("B", "3-6-b")), "[{3-6-b  } {5-9-a  }]"},
 		"renamed copy": {stored.With("staging", admin.Branch{}), "[]"},
 	} {
 		decoded, err := DecodeAwaited(c.got.Encode())
@@ -37,7 +37,7 @@ func TestAwaitedRanges(t *testing.T) {
 func TestRestoreKeepsEarlierWait(t *testing.T) {
 	var f Facts
 	f.Archived.Awaited = Awaited{Ranges: []admin.AwaitedRange{{Name: "5-9-a"}}}.Encode()
-	for fork, want := range map[wal.LSN]string{2: "[{3-6-b CLEAR} {5-9-a }]", 9: "[{3-6-b CLEAR}]"} {
+	for fork, want := range map[wal.LSN]string{2: "[{3-6-b CLEAR } {5-9-a  }]", 9: "[{3-6-b CLEAR }]"} {
 		b := admin.Branch{Fork: fork, Saved: "3-6-b", Writes: 2, Target: admin.RestoreTarget{Before: "CLEAR"}}
 		if got := fmt.Sprint(f.Awaits(b)); got != want {
 			t.Errorf("after LSN %d: got %s, want %s", fork, got, want)
@@ -52,7 +52,7 @@ func TestLaterTargetReplacesTheMistake(t *testing.T) {
 	f.Archived.Awaited = first.Encode()
 	f.Machines = []Machine{{Node: "a"}}
 	b := admin.Branch{Fork: 6, Discarded: []string{"a"}, Target: admin.RestoreTarget{Before: "DEL cart:*"}}
-	if got := fmt.Sprint(f.Awaits(b)); got != "[{5-9-a DEL cart:*}]" {
+	if got := fmt.Sprint(f.Awaits(b)); got != "[{5-9-a DEL cart:* }]" {
 		t.Errorf("got %s", got)
 	}
 }
