@@ -10,6 +10,7 @@ import (
 	"repld/internal/operate/admin"
 	"repld/internal/recovery"
 	"repld/test/support/bubble"
+	"repld/wal"
 )
 
 // verdictsOf returns the keys that a plan lists, as "key verdict".
@@ -159,10 +160,11 @@ func testKeysInUseAroundMistake(t *testing.T) {
 
 // R37: a flush does not hide what its transaction has taken, in any of its three forms.
 func TestTakeBeforeFlushIsNamed(t *testing.T) {
+	many := "MSET " + strings.Join(fieldNames("f", 2400), " ")
 	for name, c := range map[string][2]string{
 		"all keys":       {"", "FLUSHALL"},
 		"each key":       {"SELECT 1; SET other 1; SELECT 0", "FLUSHDB"},
-		"other keyspace": {"SELECT 1; SET other 1; SELECT 0; MSET " + strings.Join(fieldNames("f", 2400), " "), "FLUSHDB"},
+		"other keyspace": {"SELECT 1; SET other 1; SELECT 0;" + many, "FLUSHDB"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -170,10 +172,27 @@ func TestTakeBeforeFlushIsNamed(t *testing.T) {
 				a.inlineClient().runAll(c[0] + `; MSET k:a 1 k:voucher 1; RPUSH k:jobs MANY;
 					MULTI; GETDEL k:voucher; LPOP k:jobs;` + c[1] + "; SET new 1; EXEC")
 				want := []string{"k:jobs emptied", "k:voucher emptied"}
-				if got, restored := a.verdictsOf(a.keysBefore("CLEAR", "k:*")); !slices.Equal(got, want) || restored != 3 {
+				got, restored := a.verdictsOf(a.keysBefore("CLEAR", "k:*"))
+				if !slices.Equal(got, want) || restored != 3 {
 					t.Errorf("%d keys would return, with %q", restored, got)
 				}
 			})
 		})
+	}
+}
+
+// R37: the state that a command names has the lost value, and all that has returned.
+func TestEarlierValuesAreOffered(t *testing.T) { bubble.Test(t, testEarlierValuesAreOffered) }
+func testEarlierValuesAreOffered(t *testing.T) {
+	a := startThreeNodes(t, nil).nodes["a"]
+	c := a.inlineClient()
+	c.runAll("HSET k:grown a 1 b 2; HDEL k:grown a; HSET k:grown c 3; SET k:swapped old; DEL k:grown")
+	before := a.logEnd().LSN
+	c.runAll("RENAME k:swapped gc; SET k:swapped new; UNLINK gc")
+	got := a.expectKeys(a.keysBefore("DEL k:*", "k:*"), admin.KeyCounts{Restored: 1, Shrunk: 1, Missed: 1})
+	for _, k := range got.Listed {
+		if want := map[string]wal.LSN{"k:swapped": before}[k.Name]; k.LSN != want || k.FirstLSN > k.LSN {
+			t.Errorf("%+v, want LSN %d", k, want)
+		}
 	}
 }

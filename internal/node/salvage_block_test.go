@@ -117,7 +117,7 @@ func TestSalvageRepeatsLosses(t *testing.T) {
 	}.run)
 }
 
-// R37: writes stay refused while transactions that share a key are held back.
+// R37: writes stay refused while a key of a transaction is a conflict, and no retry says otherwise.
 func TestHeldKeysKeepWritesRefused(t *testing.T) {
 	bubble.Test(t, salvageCase{
 		before: "MSET user 5 next 0; SADD users 7; SET user:7 x; SET limiter 1; HSET pier n 1; RPUSH jobs a b",
@@ -125,11 +125,13 @@ func TestHeldKeysKeepWritesRefused(t *testing.T) {
 			MULTI; DEL user:7; SREM users 7; EXEC; MULTI; SET new:8 x; SADD users 8; EXEC;
 			DEL pier; MULTI; HINCRBY pier n 1; SET boat x; EXEC;
 			LMOVE jobs work LEFT LEFT; MULTI; LREM work 1 a; INCR user; EXEC;
-			MULTI; SET order x; INCR limiter; PEXPIRE limiter 100; EXEC; REPLD.ONCE pay 600000 INCR paid; sleep`,
+			REPLD.ONCE held 600000 INCR user; MULTI; SET order x; INCR limiter; PEXPIRE limiter 100; EXEC;
+			REPLD.ONCE pay 600000 INCR paid; sleep`,
 		except: "DEL [lpu]*[r7]", conflicts: "boat jobs limiter new:8 next pier user users",
 		want: "GET order = x; REPLD.ONCE pay 600000 INCR paid = :1; GET paid = 1",
 		then: func(c *cluster, req admin.SalvageRequest) {
 			n := c.nodes["c"]
+			n.inlineClient().require("-ERR a rollback has undone", "REPLD.ONCE held 600000 INCR user")
 			awaited := rules.Awaited{Cluster: n.o.Cluster, Ranges: []admin.AwaitedRange{{Name: req.Name}}}
 			n.storeAwaited(awaited.Encode())
 			for _, step := range [][2]string{{"[bp]*", "keep"}, {"user", "add"}, {"users", "replace"}} {
@@ -140,10 +142,13 @@ func TestHeldKeysKeepWritesRefused(t *testing.T) {
 				one.Keys, one.Resolve = step[0], admin.Resolution(step[1])
 				n.salvage(n.t, one)
 			}
-			if got := n.salvage(n.t, req); !got.WasAwaited || got.WritesRefused != "" {
+			got := n.salvage(n.t, req)
+			if got.InTransactions != 1 { // pier, which was only kept
 				n.t.Errorf("%+v", got)
 			}
-			n.inlineClient().runAll("MGET user next new:8 boat = 7 1 x x; HGET pier n = 1; LRANGE jobs 0 -1 = b")
+			n.giveUpAsAdvised(got.WritesRefused)
+			n.inlineClient().runAll(`REPLD.ONCE held 600000 INCR user = :3; MGET user next new:8 boat = 8 1 x x;
+				HGET pier n = 1; LRANGE jobs 0 -1 = b`)
 		},
 	}.run)
 }
@@ -172,7 +177,8 @@ func TestInterruptedSalvageIsNotGivenUp(t *testing.T) {
 			})
 			giveUp := admin.SalvageRequest{Name: req.Name, GiveUp: true}
 			_, err := n.group.Salvage.Salvage(n.t.Context(), giveUp, ignore)
-			if want := "`replctl salvage apply default/" + req.Name + " --keys 'k*'`"; !strings.Contains(fmt.Sprint(err), want) {
+			want := "`replctl salvage apply default/" + req.Name + " --keys 'k*'`"
+			if !strings.Contains(fmt.Sprint(err), want) {
 				n.t.Fatalf("got %v, want %s", err, want)
 			}
 			if giveUp.Force = way == "force"; !giveUp.Force {

@@ -27,6 +27,7 @@ type fate struct {
 	Losses losses
 	// The key had what it has lost from the record WrittenAt until just before LostAt.
 	WrittenAt, LostAt wal.LSN
+	Grown             bool // written without a loss after LostAt, and before the mistake removed it
 
 	Flushes uint32 // how many flushes of its database are included
 }

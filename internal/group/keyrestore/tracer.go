@@ -170,6 +170,7 @@ func (t *tracer) addKey(k *keychange.Key, c change, other layout.RestoreSource) 
 	}
 	if !k.Deleted && !f.isRemoved() {
 		f.Type = k.Entry.Type
+		f.Grown = f.LostAt != 0 && (f.Grown || c.loss == 0)
 	}
 	if !k.Deleted && f.LostAt == 0 && t.mistake.NamesRemovals() {
 		f.WrittenAt = c.lsn

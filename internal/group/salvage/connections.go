@@ -26,7 +26,6 @@ type connections struct {
 type component struct {
 	root     uint64
 	keys     int
-	records  int    // that connect them
 	selected bool   // --keys selects one of them
 	obstacle string // why none of its keys is written, or ""
 	// isWritten is set if this or an earlier salvage changes one of the selected keys.
@@ -81,7 +80,6 @@ func (all connections) join(c *component, name keychange.Name) *component {
 	all.parents[other.root] = c.root
 	delete(all.components, other.root)
 	c.keys += other.keys
-	c.records += other.records
 	c.selected = c.selected || other.selected
 	return c
 }
@@ -103,9 +101,6 @@ func (s *job) connect(lsn wal.LSN, changes keychange.Record) {
 		if skipsPart {
 			s.connections.besideSkipped[hashName(k.Name)] = lsn
 		}
-	}
-	if c != nil {
-		c.records++
 	}
 }
 

@@ -4,12 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"slices"
 
 	"repld/internal/kv"
 	"repld/internal/kv/keychange"
 	"repld/internal/kv/layout"
 	"repld/wal"
 )
+
+// unsalvagedReply replaces the result of a write that is missing. Its own reply would acknowledge
+// it, and a retry that ran would repeat it once its conflicts are resolved.
+const unsalvagedReply = "-ERR a rollback has undone this write, and salvage has left it as a conflict\r\n"
 
 // savedResult is the reply of a REPLD.ONCE.
 type savedResult struct {
@@ -37,8 +42,7 @@ func (s *job) resultsOf(r wal.Record) (results []savedResult) {
 }
 
 // salvageResults saves the results of the suffix again, unless only some keys are asked for. A
-// client that has missed its reply would otherwise repeat a write that is salvaged. That includes
-// the writes to conflicts, because the operator may yet resolve them.
+// client that has missed its reply would otherwise repeat a write that is salvaged.
 func (s *job) salvageResults(ctx context.Context) error {
 	if !s.hasResults || !s.req.Apply || s.req.Keys != "*" {
 		return nil
@@ -46,11 +50,15 @@ func (s *job) salvageResults(ctx context.Context) error {
 	var failed error
 	var batch []savedResult
 	size := 0
-	err := s.eachRecord(ctx, func(r wal.Record, _ keychange.Record) {
+	isConflict := func(k *keychange.Key) bool { return s.conflicts.has(k.Name) }
+	err := s.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
 		if failed != nil {
 			return
 		}
 		for _, result := range s.resultsOf(r) {
+			if len(result.Reply) > 0 && slices.ContainsFunc(changes.Keys, isConflict) {
+				result.Reply = append(result.Reply[:1], unsalvagedReply...) // after its protocol
+			}
 			batch = append(batch, result)
 			size += len(result.Reply)
 		}
@@ -65,12 +73,13 @@ func (s *job) salvageResults(ctx context.Context) error {
 	return s.saveResults(ctx, batch)
 }
 
-// saveResults leaves alone the ids that the new history has used.
+// saveResults leaves alone the ids that clients have used in the new history.
 func (s *job) saveResults(ctx context.Context, results []savedResult) error {
 	_, err := s.runTxn(ctx, func(t *kv.Txn) error {
 		for _, r := range results {
-			_, isUsed, err := t.IdempotentResult(r.id)
-			if err == nil && !isUsed {
+			old, isUsed, err := t.IdempotentResult(r.id)
+			wasMissing := len(old.Reply) > 0 && string(old.Reply[1:]) == unsalvagedReply
+			if err == nil && (!isUsed || wasMissing) {
 				err = t.PutIdempotentResult(r.id, r.Result)
 			}
 			if err != nil {

@@ -73,7 +73,6 @@ type job struct {
 	// unwritten is indexed by hashName: what the key receives up to this LSN is not written.
 	unwritten map[uint64]wal.LSN
 
-	holdsChain  bool // a component of several records is held back
 	isSplitting bool // each unit gets a record of its own, even in a small component
 
 	phase          phase
@@ -255,7 +254,9 @@ func (s *job) reportKeys(keys netEffects) {
 		}
 		if k.heldBack {
 			s.result.HeldBack++
-			s.holdsChain = s.holdsChain || s.connections.of(k.Name).records > 1
+		}
+		if s.outcomeOf(k).keepsWritesRefused() {
+			s.result.InTransactions++
 		}
 		s.noteUnapplied(k)
 		s.addResultItem(item)

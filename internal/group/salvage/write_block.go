@@ -153,9 +153,7 @@ func (s *job) endWait(ctx context.Context) error {
 		if s.req.GiveUp && !s.req.Force {
 			err = s.checkFinished(t)
 		}
-		// Transactions that share a key, such as a counter of ids, are held back together. A client
-		// that used the old counter would overwrite the keys of all of them.
-		if err == nil && (s.req.GiveUp || (hasAllKeys && !s.holdsChain)) {
+		if err == nil && (s.req.GiveUp || (hasAllKeys && s.result.InTransactions == 0)) {
 			s.result.WasAwaited, err = s.o.Block.lift(t, s.rangeNames()...)
 		}
 		if err == nil {

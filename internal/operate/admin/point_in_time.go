@@ -165,6 +165,9 @@ type SalvageResult struct {
 
 	// HeldBack counts the Conflicts that are only connected with a change that is not written.
 	HeldBack uint64 `json:"held_back,omitempty"`
+	// InTransactions counts the Conflicts that lack the change of a transaction, script or move.
+	// They keep writes refused after a restore.
+	InTransactions uint64 `json:"in_transactions,omitempty"`
 
 	// WasAwaited is set if this request has ended the group's wait for the range. WritesRefused is
 	// [NodeStatus.AwaitedSalvage] after it.

@@ -181,7 +181,7 @@ func (r *Run) earlierCommands() (commands []string) {
 		for len(left) > 0 {
 			first, line := left[0], r.withoutTarget(g, "keys", "replace")
 			shares := func(k admin.ListedKey) bool { return k.Database == first.Database && k.FirstLSN <= first.LSN }
-			for n := 0; len(left) > 0 && n < maxKeys && shares(left[0]); n++ {
+			for n := 0; len(left) > 0 && n < maxKeys && (n == 0 || shares(left[0])); n++ {
 				line, left = append(line, "--keys", patternOf(left[0])), left[1:]
 			}
 			line = line.With("--db", fmt.Sprint(first.Database), "--to-lsn", fmt.Sprint(first.LSN))
