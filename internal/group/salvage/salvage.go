@@ -73,7 +73,7 @@ type job struct {
 	// unwritten is indexed by hashName: what the key receives up to this LSN is not written.
 	unwritten map[uint64]wal.LSN
 
-	holdsChain bool // a component of several records is held back
+	isSplitting bool // each unit gets a record of its own, even in a small component
 
 	phase          phase
 	newlyUnwritten bool // the phase has added to unwritten
@@ -243,6 +243,10 @@ func (s *job) reportKeys(keys netEffects) {
 		if !s.selectsKey(k.Name) {
 			continue
 		}
+		// Not in its verdict, so that another --resolve can still replace the first.
+		if k.resolved && k.reason == reasonTouched {
+			k.verdict, k.reason = admin.SalvageSame, "resolved by an earlier run"
+		}
 		item := admin.SalvageItem{Database: k.Database, Key: shortKey(k.Key), Op: "set",
 			Bytes: k.bytes(), LSN: k.lsn, Verdict: k.verdict, Reason: k.reason}
 		if k.deleted() {
@@ -250,7 +254,9 @@ func (s *job) reportKeys(keys netEffects) {
 		}
 		if k.heldBack {
 			s.result.HeldBack++
-			s.holdsChain = s.holdsChain || s.connections.of(k.Name).records > 1
+		}
+		if s.outcomeOf(k).keepsWritesRefused() {
+			s.result.InTransactions++
 		}
 		s.noteUnapplied(k)
 		s.addResultItem(item)

@@ -83,6 +83,8 @@ type SalvageRequest struct {
 	CheckExcept bool `json:"check_except,omitempty"`
 	// GiveUp salvages nothing, but lets clients write although a restore has undone the range.
 	GiveUp bool `json:"give_up,omitempty"`
+	// Force gives up even if an interrupted salvage has applied transactions in part.
+	Force bool `json:"force,omitempty"`
 }
 
 // Resolution is a way to resolve the conflicts of a salvage.
@@ -163,6 +165,9 @@ type SalvageResult struct {
 
 	// HeldBack counts the Conflicts that are only connected with a change that is not written.
 	HeldBack uint64 `json:"held_back,omitempty"`
+	// InTransactions counts the Conflicts that lack the change of a transaction, script or move.
+	// They keep writes refused after a restore.
+	InTransactions uint64 `json:"in_transactions,omitempty"`
 
 	// WasAwaited is set if this request has ended the group's wait for the range. WritesRefused is
 	// [NodeStatus.AwaitedSalvage] after it.
