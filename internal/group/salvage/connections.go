@@ -109,6 +109,9 @@ func (s *job) connect(lsn wal.LSN, changes keychange.Record) {
 func (s *job) noteObstacles(keys linkedKeys) (found bool) {
 	for _, k := range keys {
 		c := s.connections.of(k.Name)
+		if c != nil && k.salvaged { // known before the first key is reported
+			c.isWritten = true
+		}
 		if c == nil || c.obstacle != "" || k.verdict != admin.SalvageConflict || k.salvaged {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 
 // addLoss takes the next change of the key that is repeated.
 func (k *netEffect) addLoss(change *keychange.Key, origin layout.Origin) {
+	k.writes++
 	isByNode := origin.Expiry || change.Expired || change.Evicted
 	switch {
 	case isByNode && change.Deleted: // it would be gone without the deletions too

@@ -48,6 +48,7 @@ func (m *resumeModel) salvage(except predicate.List, how admin.Resolution) bool 
 	for key, isConflict := range m.conflicts {
 		k := &netEffect{Name: keychange.Name{Key: key}, meta: true, entry: kv.Entry{Type: kv.TypeString}}
 		k.verdict, k.salvaged = admin.SalvageApply, m.written[key]
+		k.writes = m.writesOf(key)
 		if k.salvaged {
 			k.verdict = admin.SalvageSame
 		} else if isConflict {
@@ -63,15 +64,26 @@ func (m *resumeModel) salvage(except predicate.List, how admin.Resolution) bool 
 	return !slices.ContainsFunc(keys, func(k *netEffect) bool { return s.outcomeOf(k).keepsWritesRefused() })
 }
 
-// hasAllTransactions reports whether each key of each record with several changes is written.
+func (m *resumeModel) writesOf(key string) (n int) {
+	for _, r := range m.records {
+		if slices.ContainsFunc(r.Keys, func(k *keychange.Key) bool { return k.Key == key }) {
+			n++
+		}
+	}
+	return n
+}
+
+// hasAllTransactions reports whether each record with several changes is written whole, or else is
+// missing whole and is the only write of its keys.
 func (m *resumeModel) hasAllTransactions() bool {
 	isOld := func(k *keychange.Key) bool { return !k.Deleted && !m.written[k.Key] }
+	hasMore := func(k *keychange.Key) bool { return !k.Deleted && (m.written[k.Key] || m.writesOf(k.Key) > 1) }
 	return !slices.ContainsFunc(m.records, func(r keychange.Record) bool {
-		return len(r.Keys) > 1 && slices.ContainsFunc(r.Keys, isOld)
+		return len(r.Keys) > 1 && slices.ContainsFunc(r.Keys, isOld) && slices.ContainsFunc(r.Keys, hasMore)
 	})
 }
 
-// R37: whatever the operator has resolved, writes resume exactly if no transaction lacks a key.
+// R37: whatever the operator has resolved, writes resume exactly if the transactions are whole.
 func TestWritesResumeOnlyWithAllTransactions(t *testing.T) {
 	except, err := predicate.ParseList([]string{"DEL mistake"})
 	if err != nil {

@@ -28,6 +28,7 @@ type netEffect struct {
 	assigned bool                 // the key has got its rows in the suffix
 	// shortened is set if the suffix removes a range from entry.Rows, whose rows it does not name.
 	shortened bool
+	writes    int         // how many of its changes are to be repeated
 	loss      layout.Loss // by the deletions that are repeated
 
 	exceptions []excludedChange
