@@ -26,7 +26,7 @@ type partRecord struct {
 	InOtherRange bool         // in the suffix: see [job.inOtherRange]
 	Removal      bool         // in the history: expiry or eviction wrote it
 	Writer       recordWriter // in the history
-	Resolves     bool         // in the history: it resolves conflicts of this suffix, with the same exceptions
+	Resolves     bool         // in the history: see [resolvedSetting]
 }
 
 // partFile has the changes of the suffix and of the history, with a stream of each for each part.

@@ -111,7 +111,7 @@ func (s *job) whySkipped(k *keychange.Key) string {
 		return "excluded"
 	case !s.selectsKey(k.Name):
 		return reasonNotSelected
-	case s.conflicts.has(k.Name), s.connections.of(k.Name).isUnwritten(): // even if it needs no write
+	case s.conflicts.has(k.Name), s.connections.of(k.Name).isUnwritten(): // even if unchanged
 		return admin.SalvageConflict
 	case s.outlived.has(k.Name):
 		return admin.SalvageExpired
