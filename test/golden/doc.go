@@ -77,6 +77,9 @@
 // losses/ holds an archived log with each form of the note on losses, the raise of a state of
 // version 5, and the setting of an awaited salvage, for TestLossesAndAwaitedSalvage.
 //
+// salvage/ holds the archived log of a salvage that takes several records, and of a resolution, for
+// TestUnfinishedAndResolvedSalvage.
+//
 // restored/ holds the archive and the record of a cluster that was restored under its own name, for
 // TestRestoredCluster.
 //
