@@ -40,6 +40,7 @@ func (c *call) addEvents(value []byte) error {
 	var err error
 	switch s := c.s.srv; {
 	case !valid:
+		//lint:ignore ST1005 the words of Redis
 		err = errors.New(params.InvalidEventClass)
 	case c.Txn != nil: // inside EXEC
 		err = s.uniteEvents(c.Txn, classes)
