@@ -15,7 +15,8 @@ import (
 // the active has made them. None of them quotes a key or a value.
 var refusalPrefixes = []string{
 	"NOPERM ", "NOAUTH ", "WRONGPASS ", "MASTERDOWN ", "OOM ", "TRYAGAIN ", "ERR an agent ",
-	"EXECABORT ",                      // a client sees no other sign that the active has refused a queued command
+	// A client sees no other sign that the active has refused a queued command.
+	"EXECABORT ",
 	"ERR 'config|set' is not allowed", // from a node of release 0.9.0
 }
 

@@ -197,7 +197,8 @@ func newServer(o Options, agent *agentServer) (*Server, error) {
 			return s.findUnsent(ctx, after, time.Time{})
 		},
 		Wait: o.ForwardWait, Logger: o.Logger,
-		Agent: agent != nil, Pool: s.links, MaxMessage: o.Memory.Total() / 8, // a message is copied several times
+		MaxMessage: o.Memory.Total() / 8, // a message is copied several times
+		Agent:      agent != nil, Pool: s.links,
 		Tracks: func() bool { return agent.remote.Report().Tracks }, Invalidate: s.invalidateRelayed,
 	})
 	s.mu.listeners = make(map[net.Listener]bool)
