@@ -4,7 +4,8 @@ package mutants
 var agentMessageMutants = []Mutant{
 	{Name: "agent-tracks-without-right", Rule: "R40", File: "internal/redis/server/agent_relay.go",
 		Find:    "case c.Kind.Tracks() && s.agent.stream.mayTrack():",
-		Replace: "case c.Kind.Tracks():\n\t\treturn \"\"\n\tcase false:", Layers: layers(sessionTests.only("TestAgentGetsOnlyItsOwnInvalidations"))},
+		Replace: "case c.Kind.Tracks():\n\t\treturn \"\"\n\tcase false:",
+		Layers:  layers(sessionTests.only("TestAgentGetsOnlyItsOwnInvalidations"))},
 	{Name: "agent-hears-of-forbidden-keys", Rule: "R40", File: "internal/redis/server/agent_tracking.go",
 		Find:    ", MayRead: t.mayRead",
 		Replace: "", Layers: layers(sessionTests.only("TestAgentGetsOnlyItsOwnInvalidations"))},

@@ -25,7 +25,8 @@ func TestAgentAnswersLikeTheActive(t *testing.T) {
 			"CONFIG GET maxclients": "10000", "PUBSUB NUMPAT": ":0", "CLUSTER SLOTS": "cluster support disabled",
 			"JSON.GET k":           "-ERR unknown command",
 			"CONFIG SET timeout 1": "connect to a node, or use replctl",
-			"SHUTDOWN":             "-NOPERM an agent", "REPLD.LINKS 1 x": "-NOPERM an agent", "REPLD.RECEIPTS ON": "put REPLD.RECEIPT before",
+			"SHUTDOWN":             "-NOPERM an agent", "REPLD.LINKS 1 x": "-NOPERM an agent",
+			"REPLD.RECEIPTS ON": "put REPLD.RECEIPT before",
 		} {
 			if got := c.do(line); !strings.Contains(got, want) {
 				t.Errorf("%s: got %.200s, want %s", line, got, want)
