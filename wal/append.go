@@ -238,7 +238,11 @@ func (l *Log) rotate() error {
 // requestNextSegment starts preallocating the next segment once a quarter of the current one is
 // used. The caller must hold l.app.
 func (l *Log) requestNextSegment() {
-	if !l.app.nextRequested && l.app.off >= l.app.size/4 {
+	if l.app.off < l.app.size/4 {
+		return
+	}
+	l.prep.setDue(dueBytes(l.app.off, l.app.size))
+	if !l.app.nextRequested {
 		l.app.nextRequested = true
 		l.prep.request(l.app.seg.seq + 1)
 	}

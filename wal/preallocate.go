@@ -5,8 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
+	"math"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,6 +21,7 @@ type preallocator struct {
 	size   int64
 	logger *slog.Logger
 	done   chan struct{}
+	due    atomic.Int64 // bytes of the requested file that should be filled by now; see zeroFile
 
 	cond *sync.Cond // on mu
 	mu   struct {
@@ -73,9 +75,9 @@ func (p *preallocator) allocate() {
 	if spare.seq == 0 {
 		size = p.affordableSize()
 	}
-	err := preallocateFile(p.dir, seq, spare, size)
+	err := preallocateFile(p.dir, seq, spare, size, p.due.Load)
 	for size /= 8; errors.Is(err, syscall.ENOSPC) && size >= p.minSize(); size /= 8 {
-		err = preallocateFile(p.dir, seq, spareFile{}, size)
+		err = preallocateFile(p.dir, seq, spareFile{}, size, p.due.Load)
 	}
 	p.mu.Lock()
 	p.mu.busy, p.mu.want, p.mu.err = false, 0, err
@@ -115,12 +117,24 @@ func (p *preallocator) requestLocked(seq uint64) {
 	}
 }
 
+// setDue tells a preallocation how many bytes it should have filled by now.
+func (p *preallocator) setDue(bytes int64) { p.due.Store(bytes) }
+
+// allDue is the number of bytes that are due while something waits for a file.
+func allDue() int64 { return math.MaxInt64 }
+
+// hurryAndWaitLocked waits for a change of p.mu, and has the file filled at full speed meanwhile.
+func (p *preallocator) hurryAndWaitLocked() {
+	p.setDue(allDue())
+	p.cond.Wait()
+}
+
 // take waits until the file of segment seq is ready and transfers it to the caller. If the
 // background attempt failed, it retries once.
 func (p *preallocator) take(seq uint64) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for tried := false; p.mu.ready != seq; p.cond.Wait() {
+	for tried := false; p.mu.ready != seq; p.hurryAndWaitLocked() {
 		if p.mu.stop {
 			return ErrClosed
 		}
@@ -141,7 +155,7 @@ func (p *preallocator) awaitIdle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.mu.want != 0 && !p.mu.stop {
-		p.cond.Wait()
+		p.hurryAndWaitLocked()
 	}
 }
 
@@ -161,7 +175,7 @@ func (p *preallocator) discardNext() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.mu.busy {
-		p.cond.Wait()
+		p.hurryAndWaitLocked()
 	}
 	p.mu.want = 0
 	p.cond.Broadcast()
@@ -175,6 +189,7 @@ func (p *preallocator) discardNext() error {
 
 // close stops the goroutine and waits for it.
 func (p *preallocator) close() {
+	p.setDue(allDue())
 	p.mu.Lock()
 	p.mu.stop = true
 	p.cond.Broadcast()
@@ -207,12 +222,12 @@ func (p *preallocator) forgetSpares() []spareFile {
 }
 
 // preallocateFile durably creates NNN.seg with all blocks written and a zero header. It reuses
-// spare if it can.
-func preallocateFile(d *directory, seq uint64, spare spareFile, size int64) error {
+// spare if it can. See [zeroFile] for due.
+func preallocateFile(d *directory, seq uint64, spare spareFile, size int64, due func() int64) error {
 	from := d.join(segmentName(seq) + tmpSuffix)
 	if spare.seq != 0 && clearSpare(d, spare, size) == nil {
 		from = d.join(spareName(spare.seq))
-	} else if err := zeroFile(d, from, size); err != nil {
+	} else if err := zeroFile(d, from, size, due); err != nil {
 		return err
 	}
 	if err := d.fs.Rename(from, d.join(segmentName(seq))); err != nil {
@@ -251,29 +266,6 @@ func clearSpare(d *directory, spare spareFile, size int64) error {
 		err = errors.Join(err, d.fs.Remove(path))
 	}
 	return err
-}
-
-// zeroFile creates and syncs a zero-filled file. It also syncs at intervals, so that a burst of
-// dirty pages does not delay the log's own syncs.
-func zeroFile(d *directory, path string, size int64) error {
-	const syncEvery = 8 << 20
-	if err := d.fs.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("remove %s: %w", path, err)
-	}
-	f, err := d.fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return fmt.Errorf("create %s: %w", path, err)
-	}
-	for done := int64(0); err == nil && done < size; done += syncEvery {
-		if err = zeroRange(f, done, min(done+syncEvery, size)); err == nil {
-			err = f.Sync()
-		}
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		err = errors.Join(err, d.fs.Remove(path))
-		return fmt.Errorf("prepare %s: %w", path, err)
-	}
-	return nil
 }
 
 // beginSegment writes and syncs the header of a preallocated file, before any frame is written to

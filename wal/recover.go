@@ -152,7 +152,7 @@ func (r *recoverer) initIfEmpty(files []segmentFile) (bool, error) {
 // makeSegment durably creates an empty segment with a valid header, replacing any file of the same
 // name.
 func makeSegment(d *directory, o Options, seq uint64, prev Position) (*segment, error) {
-	if err := preallocateFile(d, seq, spareFile{}, o.SegmentBytes); err != nil {
+	if err := preallocateFile(d, seq, spareFile{}, o.SegmentBytes, allDue); err != nil {
 		return nil, err
 	}
 	s := &segment{seq: seq, path: d.join(segmentName(seq)), prev: prev, created: time.Now(), last: prev, end: segmentHeaderSize, size: o.SegmentBytes}
