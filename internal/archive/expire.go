@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"repld/internal/base/maxprocs"
 	"repld/wal"
 )
 
@@ -76,6 +77,7 @@ func (a *Archive) Expire(ctx context.Context, p RetentionPolicy) (ExpireResult, 
 	if p.Keep < 1 {
 		return ExpireResult{}, errors.New("expire: at least one backup must be kept")
 	}
+	defer maxprocs.BeginLong()() // it reads a whole backup, and lists every object
 	p.Grace = cmp.Or(p.Grace, 24*time.Hour)
 	e := &expiry{Archive: a, policy: p}
 	if err := e.plan(ctx); err != nil {

@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 
+	"repld/internal/base/maxprocs"
 	"repld/wal"
 )
 
@@ -129,6 +130,7 @@ func chunkPrefix(first wal.LSN) string { return fmt.Sprintf("log/%020d", first) 
 
 // listChunks lists the chunks with a name prefix, from after on, as long as more accepts them.
 func (a *Archive) listChunks(ctx context.Context, prefix, after string, more func(Chunk) bool) ([]Chunk, error) {
+	defer maxprocs.BeginLong()() // a folder is read whole, and a week of log has 60,000 files
 	var all []Chunk
 	err := a.listAfter(ctx, prefix, after, func(name string, i ObjectInfo) error {
 		c, err := parseChunk(name, i.Size)
@@ -150,9 +152,9 @@ func (a *Archive) listChunks(ctx context.Context, prefix, after string, more fun
 }
 
 // Reaches reports whether the log or a backup has come as far as at. It lists only the end of the
-// log.
-func (a *Archive) Reaches(ctx context.Context, at wal.Position) (bool, error) {
-	chunks, err := new(Tail).List(ctx, a, at, nil)
+// log, with tail.
+func (a *Archive) Reaches(ctx context.Context, tail *Tail, at wal.Position) (bool, error) {
+	chunks, err := tail.List(ctx, a, at, nil)
 	if err != nil || slices.ContainsFunc(chunks, func(c Chunk) bool { return !at.Ahead(c.End) }) {
 		return err == nil, err
 	}

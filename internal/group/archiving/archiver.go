@@ -232,6 +232,7 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 	}
 	defer r.Close()
 	var next *wal.Frame // read, and not committed yet
+	log := ar.NewAppender()
 	for ctx.Err() == nil && a.hasWork() {
 		frames, err := a.collectFrames(ctx, r, &next)
 		if errors.Is(err, wal.ErrDiverged) || errors.Is(err, wal.ErrTrimmed) {
@@ -240,13 +241,13 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 		if err != nil || len(frames) == 0 {
 			return err
 		}
-		if rival, err := a.hasRival(ctx, ar, frames[0].First, listed); rival || err != nil {
+		if rival, err := a.hasRival(ctx, log, frames[0].First, listed); rival || err != nil {
 			return err
 		}
 		if err := a.claimOwnership(ctx, ar); err != nil {
 			return err
 		}
-		c, err := ar.PutFrames(ctx, frames)
+		c, err := log.PutFrames(ctx, frames)
 		if err != nil {
 			return err
 		}
@@ -394,8 +395,8 @@ const (
 	backupPollInterval = time.Hour
 )
 
-// pollBackups lists the backups of all nodes and clears a gap that one of them has closed. Polling
-// is needed because backups are best taken on standbys.
+// pollBackups reads the newest backups of all nodes and clears a gap that one of them has closed.
+// Polling is needed because backups are best taken on standbys.
 func (a *Archiver) pollBackups(ctx context.Context) {
 	a.mu.Lock()
 	ar, ago := a.mu.open, time.Since(a.mu.looked)
@@ -404,7 +405,10 @@ func (a *Archiver) pollBackups(ctx context.Context) {
 	if ar == nil || !due {
 		return
 	}
-	all, err := ar.Backups(ctx)
+	all, err := ar.NewestBackups(ctx)
+	if err == nil && a.newestBackup(all).LSN == 0 { // an older one may have closed a gap
+		all, err = ar.Backups(ctx)
+	}
 	if err != nil {
 		a.o.Logger.Info("failed to list backups", "error", err)
 	}

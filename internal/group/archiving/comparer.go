@@ -44,6 +44,7 @@ type Comparer struct {
 	// reading is held while the store is read, so that a hung mount holds only one goroutine.
 	reading chan struct{}
 	store   archive.Store // guarded by reading
+	tail    archive.Tail  // the same
 
 	archived atomic.Uint64 // the LSN that a writer has last reported
 }
@@ -182,7 +183,7 @@ func (c *Comparer) read(ctx context.Context, history string, archived wal.Positi
 	if _, err := ar.MatchHistoryID(ctx, history); err != nil {
 		return err
 	}
-	if reached, err := ar.Reaches(ctx, archived); reached || err != nil {
+	if reached, err := ar.Reaches(ctx, &c.tail, archived); reached || err != nil {
 		return err
 	}
 	return fmt.Errorf("%s lacks its newest records here, so the storage is not shared",

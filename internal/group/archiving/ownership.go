@@ -156,10 +156,10 @@ func (a *Archiver) checkBranch(l listing) error {
 		"run replctl backup create --allow-data-loss", end)
 }
 
-// hasRival reports whether another writer has continued the archive at first since it was listed,
-// with records that this node does not have.
-func (a *Archiver) hasRival(ctx context.Context, ar *archive.Archive, first wal.LSN, listed listing) (bool, error) {
-	chunks, err := ar.ChunksAt(ctx, first)
+// hasRival reports whether another writer has continued the archive since it was listed, with
+// records that this node does not have. This node's next chunk begins at first.
+func (a *Archiver) hasRival(ctx context.Context, log *archive.Appender, first wal.LSN, listed listing) (bool, error) {
+	chunks, err := log.Others(ctx, first)
 	end := a.o.Store.Log.End()
 	return slices.ContainsFunc(chunks, func(c archive.Chunk) bool {
 		behind := !a.o.Host.Active() && c.End.Ahead(end) // a standby may not have them yet
