@@ -32,11 +32,11 @@ bench-servers: ## build bin/etcd for comparison
 
 NEWER := bin/others/redis-server@8.8 bin/others/valkey-server@9.1
 
-bench-tls: bench-tool $(NEWER) ## a cluster of replctl init over TLS, compared with Valkey 9 and Redis 8, which micromamba installs (BENCH=-pair: with a witness)
-	$(BENCHRUN) -systems tls,tls-lease,valkey9-tls-1,valkey9-tls,redis8-tls-1,redis8-tls -rows set:64,get:64,get:1 $(TURNS) -keys 100000 $(BENCH)
+bench-tls: bench-tool bin/others/valkey-server@9.1 ## a cluster of replctl init through an agent and over TLS, compared with Valkey 9, which micromamba installs (BENCH=-pair: with a witness)
+	$(BENCHRUN) -systems agent,tls,tls-lease,valkey9-tls-2,valkey9-tls -rows set:64,get:64,get:1 $(TURNS) -keys 100000 $(BENCH)
 
 bench-latency: bench-tool bin/others/valkey-server@9.1 ## p50 and p99 of that cluster's writes at fixed rates, compared with Valkey and WAIT
-	$(BENCHRUN) -systems tls,valkey9-tls-1 -rate 1000,5000,10000 -clients 64 -rounds 3 -seconds 8 -keys 100000 $(BENCH)
+	$(BENCHRUN) -systems agent,tls,valkey9-tls-2 -aged -rate 1000,5000,10000 -clients 64 -rounds 3 -seconds 8 -keys 100000 $(BENCH)
 
 bench-forward: bench-tool ## the socket of a standby, with and without a lease, compared with that of the active
 	$(BENCHRUN) -systems leased,socket,standby,leased-socket -rows set:1,set:64,get:1,get:64 $(TURNS) -keys 100000 $(BENCH)
@@ -144,6 +144,10 @@ bench-waits: bench-tool bin/others/valkey-server@9.1 ## waits of small commands 
 bench-agent: bench-tool ## processor time through an agent, compared with a forwarding listener, and of 500 idle agents
 	$(BENCHRUN) -agents 500 -rows set:1,set:64,get:1,get:64 -rounds 8 -seconds 2 -keys 100000 $(BENCH)
 
+.PHONY: bench-go-client
+bench-go-client: bench-tool ## processor time of a call of package client, compared with go-redis
+	$(BENCHRUN) -go-client -rounds 9 -seconds 0.3 $(BENCH)
+
 .PHONY: bench-slow-disk
 bench-slow-disk: bench-tool $(KVROCKS) ## cold reads on a model of a cloud disk, compared with Kvrocks (needs root)
 	$(BENCHRUN) -slow-disk 1ms -systems repld,kvrocks -keys 3000 -cache 16 -rounds 5 $(BENCH)
@@ -172,8 +176,8 @@ bench-libraries:
 	@$(BUILD) -C tools/bench -o $(CURDIR)/bin/ ./clients
 	@mkdir -p bin/js && cp test/clients/js/* bin/js && cd bin/js && npm ci --ignore-scripts --no-audit --no-fund
 
-bench-queues: bench-tool bench-libraries bin/others/valkey-server@9.1 ## processor time of jobs, sessions and locks on either node's socket, compared with Valkey
-	$(BENCHRUN) -queues -systems socket,standby,valkey9-1 -rounds 3 -keys 1000 $(BENCH)
+bench-queues: bench-tool bench-libraries bin/others/valkey-server@9.1 ## processor time of jobs, sessions and locks through an agent and on the active's socket, compared with Valkey
+	$(BENCHRUN) -queues -systems agent,socket,valkey9-2 -rounds 3 -keys 1000 $(BENCH)
 
 bench-jobs: bench-tool bench-libraries ## end-to-end jobs per second of asynq and BullMQ, compared with redis-server waiting for a replica
 	$(BENCHRUN) -systems repld1,redis1 -jobs 3000 -rounds 6 -keys 1000 $(BENCH)

@@ -54,19 +54,15 @@ func (b *agentBench) compareCommands(ctx context.Context) (comparison, error) {
 	if err != nil {
 		return report, err
 	}
-	agent, err := b.cluster.StartAgent(ctx, b.cluster.UserFolder("app"))
+	server, err := b.startAgent(ctx)
 	if err != nil {
 		return report, err
 	}
-	server := newProcess("agent", nil)
-	server.Process = agent.Process
-	b.all = append(b.all, server)
 	defer b.halt(server)
 	connectors := []func(context.Context) (net.Conn, error){
-		agent.OverSocket().Dial,
+		b.connector,
 		func(ctx context.Context) (net.Conn, error) { return logIn(ctx, b.standby.OverForwardListener(user)) },
 	}
-	b.connector = connectors[0]
 	if err := fill(ctx, b.deployment, b.o); err != nil {
 		return report, err
 	}

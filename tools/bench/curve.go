@@ -49,32 +49,85 @@ func (r *results) curve(ctx context.Context, o options, s system) error {
 		return err
 	}
 	defer stop()
+	if o.aged = o.aged && run.metricsURL != ""; o.aged {
+		if err := run.ageArchive(ctx); err != nil {
+			return fmt.Errorf("age the archive: %w", err)
+		}
+	}
 	conns := o.clients[len(o.clients)-1]
 	for _, rate := range o.rates {
-		length := time.Duration(o.seconds * float64(time.Second))
-		l := openLoad{conns: conns, phases: []phase{{rate, length}}, maxInFlight: 1 << 14, keys: max(1, o.keys/conns), value: o.value}
-		before := usageOf(run, o.dir)
-		flows, err := l.run(ctx, run)
-		if err != nil {
+		m := rateMeter{run: run, o: o, rate: rate, conns: conns}
+		if err := m.measure(ctx); err != nil {
 			return errors.Join(err, run.exitErrors())
 		}
-		got := latenciesBetween(flows, 0, length)
-		for _, f := range flows {
-			for code, n := range f.refused {
-				return fmt.Errorf("%d of %.0f requests a second were refused with %s", n, rate, code)
-			}
-		}
-		if len(got) == 0 {
-			return errors.New("nothing was answered")
-		}
-		x := microseconds(got)
-		all := totalDuration(flows, length)
-		x.PerSecond = float64(len(got)) / all.Seconds()
-		x.Cost = usageOf(run, o.dir).since(before, len(got), all)
+		x := microseconds(m.latencies)
+		x.PerSecond = float64(len(m.latencies)) / m.took.Seconds()
+		x.Cost = m.cost
 		r.addRateSample(s.name, rate, conns, x)
 		fmt.Fprintf(os.Stderr, "  offered %.0f/s: %.0f/s  p50 %v p99 %v p99.9 %v\n", rate, x.PerSecond, x.P50, x.P99, x.P999)
 	}
 	return r.recordMemory(s.name, run)
+}
+
+// rateMeter collects the results of one system at one rate.
+type rateMeter struct {
+	run   *deployment
+	o     options
+	rate  float64
+	conns int
+
+	latencies []uint32
+	took      time.Duration
+	cost      *cost // of the last period
+}
+
+// measure sends the load. With -aged, it does so in one period around each of [segmentMarks].
+func (m *rateMeter) measure(ctx context.Context) error {
+	if !m.o.aged {
+		return m.send(ctx, m.o.seconds)
+	}
+	seconds := m.o.seconds / float64(len(segmentMarks))
+	// Half of a value compresses, so the log passes the mark in the first half of the period.
+	margin := int64(m.rate*seconds/2) * int64(m.o.value/2)
+	for _, offset := range segmentMarks {
+		mark, err := m.run.advanceLog(ctx, offset, margin)
+		if err != nil {
+			return fmt.Errorf("advance the log: %w", err)
+		}
+		if err := m.send(ctx, seconds); err != nil {
+			return err
+		}
+		if err := m.run.checkLogPassed(ctx, mark); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *rateMeter) send(ctx context.Context, seconds float64) error {
+	length := time.Duration(seconds * float64(time.Second))
+	l := openLoad{
+		conns: m.conns, phases: []phase{{m.rate, length}}, maxInFlight: 1 << 14,
+		keys: max(1, m.o.keys/m.conns), value: m.o.value,
+	}
+	before := usageOf(m.run, m.o.dir)
+	flows, err := l.run(ctx, m.run)
+	if err != nil {
+		return err
+	}
+	for _, f := range flows {
+		for code, n := range f.refused {
+			return fmt.Errorf("%d of %.0f requests a second were refused with %s", n, m.rate, code)
+		}
+	}
+	got, took := latenciesBetween(flows, 0, length), totalDuration(flows, length)
+	if len(got) == 0 {
+		return errors.New("nothing was answered")
+	}
+	m.latencies = append(m.latencies, got...)
+	m.took += took
+	m.cost = usageOf(m.run, m.o.dir).since(before, len(got), took)
+	return nil
 }
 
 // microseconds is like latencies, for input in microseconds. The open loop uses that unit because

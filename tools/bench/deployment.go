@@ -34,6 +34,8 @@ type deployment struct {
 	// Only for repld, and for systems that run on the machines of a cluster.
 	cluster *harness.Cluster
 	nodes   []*repldNode // those with data
+	// metricsURL is that of the active; only for a cluster of replctl init with an archive.
+	metricsURL string
 
 	// For other systems: open creates a client, and fill writes every key once.
 	open func(ctx context.Context, x row, w *generator) (caller, error)

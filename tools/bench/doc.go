@@ -34,6 +34,7 @@
 //	bench -aging all        queues, sessions and a cache for 20 minutes, and trims of 1 M elements
 //	bench -commands .       processor time of the commands of every family
 //	bench -queues           processor time of a job, session or lock, with its deferred work
+//	bench -go-client        processor time of package client, compared with go-redis
 //	bench -waits            waits of GET and SET beside another client's large command
 //	bench -agents 500       processor time of a command through an agent, and of idle agents
 //	bench -slow-disk 1ms    cold reads on a model of a cloud disk, compared with Kvrocks

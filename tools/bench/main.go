@@ -83,6 +83,9 @@ func runInWorkDir(ctx context.Context, o options) (err error) {
 	if o.queues {
 		return queuesRun(ctx, o)
 	}
+	if o.goClient {
+		return goClientRun(ctx, o)
+	}
 	if o.waits {
 		return waitsRun(ctx, o)
 	}

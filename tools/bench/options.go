@@ -22,6 +22,7 @@ type options struct {
 	json     string
 	plot     string
 	rates    []float64
+	aged     bool
 	keep     bool
 	together bool
 	other    string
@@ -37,6 +38,7 @@ type options struct {
 	waits    bool
 	agents   int
 	queues   bool
+	goClient bool
 	slowDisk time.Duration
 	cloud    time.Duration
 	serial   int
@@ -78,8 +80,8 @@ func parse(args []string) (options, error) {
 	flags.StringVar(&systems, "systems", "repld,redis,repld1,redis1",
 		"systems to measure: repld, repld1 (with a standby), repld2 (with two), repldw (with one and a witness), other (repld1"+
 			" from -other), redis, redis1 (with a replica), redis8, valkey9, redis8-1 and valkey9-1 (likewise), etcd, "+
-			"postgres; tls, socket and standby (a cluster of replctl init, over TLS or the socket of its active or standby), "+
-			"redis8-tls, valkey9-tls, redis8-tls-1 and valkey9-tls-1; SYSTEM@DIR takes repld from DIR, to compare builds")
+			"postgres; agent, tls, socket and standby (a cluster of replctl init, through an agent, over TLS, or on the "+
+			"socket of its active or standby), redis8-tls and valkey9-tls (also with -1 or -2 for replicas); SYSTEM@DIR takes repld from DIR, to compare builds")
 	flags.BoolVar(&o.pair, "pair", false, pairUsage)
 	flags.IntVar(&o.keys, "keys", 1_000_000, "number of distinct keys, all written before the measurement")
 	flags.IntVar(&o.value, "value", 100, "value size in bytes; half of each value is compressible")
@@ -90,6 +92,9 @@ func parse(args []string) (options, error) {
 	flags.StringVar(&rates, "rate", "",
 		"run an open-loop load at these requests per second, such as 5000,20000; the last of -clients sets the "+
 			"number of connections")
+	flags.BoolVar(&o.aged, "aged", false,
+		"with -rate, give a cluster of replctl init a week-old archive, and have it prepare and begin a log segment "+
+			"at each rate")
 	flags.StringVar(&o.plot, "plot", "",
 		"with -rate, also plot latency against throughput to this SVG `file`; with -aging, the start of the names"+
 			" of the plots")
@@ -126,6 +131,7 @@ func parse(args []string) (options, error) {
 			"(three data nodes) or operate (failover, seeding, backup, verify)")
 	flags.BoolVar(&o.queues, "queues", false,
 		"measure the processor time of jobs, sessions and locks, with -jobs (10000) of each per round")
+	flags.BoolVar(&o.goClient, "go-client", false, "measure the processor time of package client, compared with go-redis")
 	flags.BoolVar(&o.waits, "waits", false,
 		"measure how long GET and SET wait beside commands on -keys elements; -systems as for -commands")
 	flags.IntVar(&o.agents, "agents", 0,

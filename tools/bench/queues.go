@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"repld/internal/base/sleep"
 )
 
 // queueRow is a job or request of bench -queues. A client awaits the replies to each step.
@@ -83,13 +85,20 @@ func queuesRun(ctx context.Context, o options) error {
 	return writeJSON(o.json, report)
 }
 
-// measureQueues gives the systems their loads in turn. The last row also counts the time between
-// and after those, and so all work that a system has put off.
+// measureQueues gives the systems their loads in turn. Each figure leaves out what the servers
+// would have used without clients. The mean also counts the time between and after the loads, and
+// so all work that a system has put off.
 func measureQueues(ctx context.Context, o options, runs map[string]*deployment, report *comparison) error {
-	first := map[string]usage{}
-	for id, run := range runs {
-		first[id] = usageOf(run, o.dir)
+	idle, err := measureIdleCost(ctx, o, runs)
+	if err != nil {
+		return err
 	}
+	perJob := func(id string, before usage, start time.Time, jobs int) float64 {
+		took := time.Since(start)
+		all := usageOf(runs[id], o.dir).since(before, jobs, took).PerOp
+		return all - idle[id]*float64(took.Milliseconds())/float64(jobs)
+	}
+	first := usagesOf(runs, o.dir)
 	workloads, began := queueWorkloads(ctx, o), time.Now()
 	for round := range o.rounds {
 		fmt.Fprintf(os.Stderr, "round %d of %d\n", round+1, o.rounds)
@@ -99,21 +108,44 @@ func measureQueues(ctx context.Context, o options, runs map[string]*deployment, 
 				if err := w.do(run, round); err != nil {
 					return errors.Join(fmt.Errorf("%s: %s: %w", id, w.name, err), run.exitErrors())
 				}
-				report.add(w.name, id, usageOf(run, o.dir).since(before, o.jobs, time.Since(start)).PerOp)
+				report.add(w.name, id, perJob(id, before, start, o.jobs))
 			}
 		}
 	}
 	fmt.Fprintln(os.Stderr, "wait", deferredWork, "for deferred work")
-	select {
-	case <-time.After(deferredWork):
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := sleep.For(ctx, deferredWork); err != nil {
+		return err
 	}
-	for id, run := range runs {
-		total := usageOf(run, o.dir).since(first[id], o.jobs*o.rounds*len(workloads), time.Since(began))
-		report.add("mean, with idle time and deferred work", id, total.PerOp)
+	for id := range runs {
+		report.add("mean, with deferred work", id, perJob(id, first[id], began, o.jobs*o.rounds*len(workloads)))
+		report.add("idle, in each millisecond", id, idle[id])
 	}
+	fmt.Fprintln(os.Stderr, "the mean covers", time.Since(began).Round(time.Second))
 	return nil
+}
+
+// measureIdleCost returns the microseconds that each system uses in a millisecond without clients.
+func measureIdleCost(ctx context.Context, o options, runs map[string]*deployment) (map[string]float64, error) {
+	const settle, period = 12 * time.Second, 20 * time.Second
+	fmt.Fprintln(os.Stderr, "measure the idle time")
+	if err := sleep.For(ctx, settle); err != nil { // the warm-up is archived and flushed
+		return nil, err
+	}
+	before := usagesOf(runs, o.dir)
+	err := sleep.For(ctx, period)
+	idle := map[string]float64{}
+	for id, after := range usagesOf(runs, o.dir) {
+		idle[id] = after.since(before[id], int(period.Milliseconds()), period).PerOp
+	}
+	return idle, err
+}
+
+func usagesOf(runs map[string]*deployment, dir string) map[string]usage {
+	all := map[string]usage{}
+	for id, run := range runs {
+		all[id] = usageOf(run, dir)
+	}
+	return all
 }
 
 // send shares the requests with the numbers from first to end among jobClients connections.

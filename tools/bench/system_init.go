@@ -3,9 +3,11 @@ package main
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 
 	"repld/test/support/cluster/harness"
+	"repld/test/support/freeport"
 )
 
 // initSystems returns a cluster as replctl init writes it, with an archive.
@@ -42,7 +44,31 @@ func initSystems() (all []system) {
 		}
 		all = append(all, system{id: way.id, name: way.name, types: true, gets: true, pipelines: true, start: start})
 	}
-	return all
+	agent := system{id: "agent", name: "repld, agent", types: true, gets: true, pipelines: true, start: startWithAgent}
+	return append(all, agent)
+}
+
+// startWithAgent starts a cluster whose clients connect to an agent.
+func startWithAgent(ctx context.Context, o options, dir string) (*deployment, error) {
+	run := &deployment{}
+	if _, err := run.initialize(ctx, o, dir, nil); err != nil {
+		return run, err
+	}
+	_, err := run.startAgent(ctx)
+	return run, err
+}
+
+// startAgent starts an agent for the user app, which counts as a server, and sends the load there.
+func (r *deployment) startAgent(ctx context.Context) (*process, error) {
+	agent, err := r.cluster.StartAgent(ctx, r.cluster.UserFolder("app"))
+	if err != nil {
+		return nil, err
+	}
+	server := newProcess("agent", nil)
+	server.Process = agent.Process
+	r.all = append(r.all, server)
+	r.socket, r.connector = agent.Socket, agent.OverSocket().Dial
+	return server, nil
 }
 
 // initialize runs replctl init, and returns the active of the new cluster. The data nodes get the
@@ -50,12 +76,23 @@ func initSystems() (all []system) {
 func (r *deployment) initialize(
 	ctx context.Context, o options, dir string, data harness.Settings,
 ) (active *harness.Node, err error) {
-	return r.startInit(ctx, o, dir, harness.Init{Archive: true, Settings: func(n *harness.Node) harness.Settings {
+	port, err := freeport.Range(1)
+	if err != nil {
+		return nil, err
+	}
+	web := func(n *harness.Node) string { return net.JoinHostPort(n.Host, fmt.Sprint(port)) }
+	settings := func(n *harness.Node) harness.Settings {
 		if n.Witness {
 			return nil
 		}
-		return data
-	}})
+		s := harness.Settings{"admin.http": web(n)}
+		maps.Copy(s, data)
+		return s
+	}
+	if active, err = r.startInit(ctx, o, dir, harness.Init{Archive: true, Settings: settings}); err == nil {
+		r.metricsURL = "http://" + web(active) + "/metrics"
+	}
+	return active, err
 }
 
 // standbyOf returns another data node of a cluster from startInit.

@@ -35,20 +35,22 @@ func (r *deployment) redis(ctx context.Context, o options, dir, name string, mor
 	return socket, poll(ctx, r, func(context.Context) bool { _, err := sendInline(socket, "PING"); return err == nil })
 }
 
-// newerRedis returns the systems of a server below bin/others: alone and with a replica, each
-// without and with TLS.
+// newerRedis returns the systems of a server below bin/others: alone and with one or two
+// replicas, each without and with TLS.
 func newerRedis(id, name, path string) (all []system) {
 	for _, v := range []struct {
 		id, name string
 		setup    redisSetup
 	}{
 		{"", "", redisSetup{}},
-		{"-1", " + WAIT 1", redisSetup{replica: true}},
+		{"-1", " + WAIT 1", redisSetup{replicas: 1}},
+		{"-2", ", 2 replicas + WAIT 1", redisSetup{replicas: 2}},
 		{"-tls", ", TLS", redisSetup{tls: true}},
-		{"-tls-1", ", TLS + WAIT 1", redisSetup{replica: true, tls: true}},
+		{"-tls-1", ", TLS + WAIT 1", redisSetup{replicas: 1, tls: true}},
+		{"-tls-2", ", TLS, 2 replicas + WAIT 1", redisSetup{replicas: 2, tls: true}},
 	} {
 		all = append(all, system{
-			id: id + v.id, name: name + v.name, types: true, pipelines: true, gets: !v.setup.replica,
+			id: id + v.id, name: name + v.name, types: true, pipelines: true, gets: v.setup.replicas != 1,
 			needs: "others/" + path, hint: "make bench-newer installs it",
 			start: func(ctx context.Context, o options, dir string) (*deployment, error) {
 				o.redisProgram = "others/" + path
@@ -61,18 +63,18 @@ func newerRedis(id, name, path string) (all []system) {
 
 // redisSetup is a way to run Redis or Valkey.
 type redisSetup struct {
-	replica bool // each write waits for one
-	tls     bool // for the load and for replication
+	replicas int  // each write waits for one of them
+	tls      bool // for the load and for replication
 }
 
 var (
 	startRedis     = redisSetup{}.start
-	startRedisPair = redisSetup{replica: true}.start
+	startRedisPair = redisSetup{replicas: 1}.start
 )
 
 func (s redisSetup) start(ctx context.Context, o options, dir string) (*deployment, error) {
 	run := &deployment{}
-	port, err := freeport.Range(2)
+	port, err := freeport.Range(1 + s.replicas)
 	if err != nil {
 		return run, err
 	}
@@ -83,11 +85,14 @@ func (s redisSetup) start(ctx context.Context, o options, dir string) (*deployme
 		}
 	}
 	run.socket, err = run.redis(ctx, o, dir, "m", append(listen(port), "--repl-diskless-sync-delay", "0")...)
-	if err != nil || !s.replica {
+	if err != nil || s.replicas == 0 {
 		return run, err
 	}
-	if _, err = run.redis(ctx, o, dir, "r", append(listen(port+1), "--replicaof", fmt.Sprint("127.0.0.1 ", port))...); err != nil {
-		return run, err
+	for i := 1; i <= s.replicas; i++ {
+		args := append(listen(port+i), "--replicaof", fmt.Sprint("127.0.0.1 ", port))
+		if _, err = run.redis(ctx, o, dir, fmt.Sprint("r", i), args...); err != nil {
+			return run, err
+		}
 	}
 	run.wait = true
 	run.waitReplicated = func(ctx context.Context) error {
@@ -95,7 +100,7 @@ func (s redisSetup) start(ctx context.Context, o options, dir string) (*deployme
 	}
 	return run, poll(ctx, run, func(context.Context) bool {
 		text, err := sendInline(run.socket, "INFO replication")
-		return err == nil && strings.Contains(text, "state=online")
+		return err == nil && strings.Count(text, "state=online") == s.replicas
 	})
 }
 
@@ -123,7 +128,7 @@ func (r *deployment) useTLS(dir string, port int) (listen func(port int) []strin
 	}, err
 }
 
-// replicaCaughtUp reports whether redis' replica has acknowledged all that was written.
+// replicaCaughtUp reports whether redis' replicas have acknowledged all that was written.
 func replicaCaughtUp(socket string) bool {
 	text, err := sendInline(socket, "INFO replication")
 	if err != nil {
@@ -131,5 +136,6 @@ func replicaCaughtUp(socket string) bool {
 	}
 	_, after, _ := strings.Cut(text, "master_repl_offset:")
 	offset, _, _ := strings.Cut(after, "\r")
-	return offset != "" && strings.Contains(text, ",offset="+offset+",")
+	caughtUp := strings.Count(text, ",offset="+offset+",")
+	return caughtUp > 0 && caughtUp == strings.Count(text, ",offset=")
 }
