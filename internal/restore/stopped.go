@@ -130,7 +130,7 @@ func (r *stoppedRun) build(ctx context.Context, g *stoppedGroup) error {
 			return err
 		}
 		g.result = g.newResult(built)
-		return r.describe(g)
+		return r.describe(ctx, g, dir)
 	}
 	aclPath := ACLFileOf(r.Process, g.config)
 	_, compared := r.hidden[aclPath]
@@ -152,8 +152,8 @@ func (r *stoppedRun) build(ctx context.Context, g *stoppedGroup) error {
 	return g.checkTargetOf(ctx, g.config.Group)
 }
 
-// describe finds what the copy gives up, as far as the archive and the local log show.
-func (r *stoppedRun) describe(g *stoppedGroup) error {
+// describe finds what the copy in dir gives up, as far as the archive and the local log show.
+func (r *stoppedRun) describe(ctx context.Context, g *stoppedGroup, dir string) error {
 	req := g.record.Request
 	// Opening the group, or the check of the local copy, reports damage.
 	query := copies.QueryFor(*req)
@@ -162,28 +162,27 @@ func (r *stoppedRun) describe(g *stoppedGroup) error {
 	facts := rules.Facts{
 		RestoreRequest: *req, Group: g.config.Group, Content: g.record.Content, End: g.result.Position,
 		Machines: []rules.Machine{{Node: g.config.Node, Answer: rules.Answer{Copies: []rules.Copy{local}}}},
+		Closed:   !g.givenUp,
+	}
+	path := ACLFileOf(r.Process, g.config)
+	file, err := copies.ReadACLFile(path)
+	if err == nil && g.isOwn() {
+		err = g.keepNewestUsers(ctx, &facts, file, dir)
+	}
+	if err != nil {
+		return err
 	}
 	undone := facts.Undone()
 	if replaced, _ := facts.ReplacedLog(); replaced == "" { // the local copy is of another history
 		undone = rules.Append(undone, local.Undone)
 	}
 	kept := facts.KeptUsers().Changes
-	path := ACLFileOf(r.Process, g.config)
-	file, err := copies.ReadACLFile(path)
-	if err != nil {
-		return err
-	}
 	b := &admin.Branch{
 		Fork: g.result.Position.LSN, Writes: undone.Writes, LeftBehind: g.leftBehind,
 		Logins:   g.record.Content.Logins(undone, kept, file),
 		Settings: undone.Settings, StateVersion: undone.StateVersion,
 	}
 	g.result.Branch = b
-	if g.isOwn() {
-		if err := facts.CheckKeptUsers(file); err != nil {
-			return err
-		}
-	}
 	if r.scope == WholeCluster {
 		content := g.record.Content.With(kept)
 		if b.Logins.Archived, err = content.Hidden(g.config.Node, file, nil); err != nil {
@@ -193,6 +192,24 @@ func (r *stoppedRun) describe(g *stoppedGroup) error {
 		err = r.listUsers(cmp.Or(path, g.config.Client.ACLFile), b.Logins, content)
 	}
 	return cmp.Or(err, g.record.Content.CheckServed(undone))
+}
+
+// keepNewestUsers records the newest users for the start of the node, or refuses the restore. That
+// start does not read the local copy if it is given up or of a later history, and must not refuse
+// what this command has accepted.
+func (g *stoppedGroup) keepNewestUsers(
+	ctx context.Context, facts *rules.Facts, file rules.ACLFile, dir string,
+) error {
+	_, local := facts.ReplacedLog()
+	facts.Newest = rules.NewestUsers{End: local.End, Rows: local.UserRows}
+	if g.lacksNewestUsers(facts.CheckKeptUsers(file)) {
+		facts.Newest = g.readNewestUsers(ctx, dir)
+	}
+	if facts.Newest.Rows != nil {
+		g.record.Newest = facts.Newest
+		g.copy.Files[rules.RecordFile] = g.record.Encode()
+	}
+	return cmp.Or(context.Cause(ctx), facts.CheckKeptUsers(file))
 }
 
 // listUsers says where the logins come from once the group has the given content.

@@ -1,12 +1,19 @@
 package restore
 
 import (
+	"context"
+	"errors"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
+	"repld/internal/archive"
+	"repld/internal/group/restore/rules"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
+	"repld/internal/restore/builder"
+	"repld/internal/restore/copies"
 )
 
 // refusesCopiedUsers reports whether the source is another cluster, whose users are not wanted.
@@ -35,4 +42,47 @@ func (j *job) checkCopiedUsers(names []string) error {
 		"witness's, give them a new archive.url if they have one, and use "+
 		"replctl restore DIR --as %[1]s",
 		j.config.Cluster, j.source.Cluster, strings.Join(names, ", "))
+}
+
+// lacksNewestUsers reports whether the users of the latest archived state may overcome a refusal.
+func (j *job) lacksNewestUsers(refusal error) bool {
+	return admin.ReasonOf(refusal) == rules.ReasonUsersUnknown && j.record.Request.Uncounted != ""
+}
+
+// readNewestUsers restores the latest state of the replaced history in a folder of dir, takes its
+// users, and deletes it. A backup leads there even if the log after the target has a gap (R43).
+// After a failure it returns the zero value, with which the rules refuse the restore.
+func (j *job) readNewestUsers(ctx context.Context, dir string) rules.NewestUsers {
+	j.o.Progress("restoring the latest state too, for its users", 0)
+	c := j.copy
+	o := builder.Options{
+		FS: c.FS, Dir: filepath.Join(dir, "latest"), Cluster: c.Cluster, Node: c.Node, Group: c.Group,
+		Of: c.Of, InPlace: true, NoDigest: true, Reserve: c.Reserve, Progress: c.Progress,
+	}
+	var built builder.Result
+	var err error
+	if o.Archive, err = j.newestArchive(ctx); err == nil {
+		built, err = builder.Run(ctx, o)
+	}
+	if err := errors.Join(err, copies.Discard(c.FS, o.Dir)); err != nil {
+		j.o.Progress("warning: the latest state cannot be restored: "+err.Error(), 0)
+		return rules.NewestUsers{}
+	}
+	return rules.NewestUsers{End: built.Position, Rows: built.UserRows}
+}
+
+// newestArchive returns the archive that has the end of the replaced history.
+func (j *job) newestArchive(ctx context.Context) (*archive.Archive, error) {
+	if j.record.Request.Counted != nil {
+		return j.openLaterGeneration(ctx)
+	}
+	if !j.readsCopyOfOwn() {
+		return j.copy.Archive, nil
+	}
+	own, ownErr := j.own.Latest(ctx)
+	source, err := j.copy.Archive.Latest(ctx)
+	if own.Ahead(source) {
+		return j.own, err
+	}
+	return j.copy.Archive, errors.Join(ownErr, err)
 }

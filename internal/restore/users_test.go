@@ -1,18 +1,22 @@
 package restore
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/group/restore/rules"
+	"repld/internal/kv"
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
+	"repld/test/support/testlog"
 	"repld/wal"
 )
 
@@ -93,4 +97,39 @@ func TestOwnArchiveContinuesAnOlderCopy(t *testing.T) {
 			t.Errorf("beside the history %s: %+v", history, got)
 		}
 	}
+}
+
+// R43: the site is lost, and only a backup has the record that rotates app.
+func TestStoppedRestoreBeforeAGapTakesUsersFromTheLatestState(t *testing.T) {
+	log, offSite := testlog.New(t, time.Unix(10, 0)), t.TempDir()
+	for n, rules := range []string{"on #old", "on #new", "on #new"} {
+		log.Add(time.Unix(int64(20+n), 0), func(x *kv.Txn) error { return x.StoreUser("app", rules) })
+	}
+	backUp(t, log.Archive(offSite, log.Frames...), 3)
+	chunks, err := filepath.Glob(filepath.Join(offSite, "shop/default/log/*"))
+	must(t, err)
+	must(t, os.Remove(chunks[2]))
+	c := &config.Config{Cluster: "shop", Node: "a", Group: "default", Data: filepath.Join(t.TempDir(), "data")}
+	o := Options{Process: c, FS: vfs.Default, Progress: func(string, float64) {}}
+	o.From, o.ToLSN, o.Force = "file://"+offSite, 2, true
+	_, err = Stopped(t.Context(), o, OneNode)
+	must(t, err)
+	record, err := rules.ReadRecord(o.FS, c.Data)
+	must(t, err)
+	atStart := rules.Facts{
+		RestoreRequest: *record.Request, Content: record.Content, Newest: record.Newest, End: log.Frames[1].End(),
+	}
+	must(t, atStart.CheckKeptUsers(rules.ACLFile{}))
+	if kept := atStart.KeptUsers().Changes; kept["app"] != "on #new" || record.Request.Uncounted == "" {
+		t.Errorf("keeps %v beside the gap %q", kept, record.Request.Uncounted)
+	}
+
+	must(t, os.RemoveAll(filepath.Join(offSite, "shop/default/backups")))
+	c.Data = filepath.Join(t.TempDir(), "data")
+	if _, err := Stopped(t.Context(), o, OneNode); !strings.Contains(fmt.Sprint(err), "use --former-users") {
+		t.Errorf("without the backup: %v", err)
+	}
+	o.FormerUsers = true
+	_, err = Stopped(t.Context(), o, OneNode)
+	must(t, err)
 }

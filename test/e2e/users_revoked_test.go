@@ -151,3 +151,74 @@ func TestRevokedPasswordsNeverReturn(t *testing.T) {
 	repeatReplctl(t, next.Node("a"), "reshard", "cut-over")
 	c.expectLogins(next, agent)
 }
+
+// R43: the site is lost, and the archived log has a gap between the target and the last backup.
+func TestRestoreBeforeAGapKeepsTheNewestUsers(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	c := &revoking{undoCluster: newUndoCluster(t, harness.Spec{}, harness.Settings{"client.forward_wait": "2s"})}
+	c.savedFile, c.current = read(t, c.InitPath("a", "users.acl")), c.User("app")
+	c.revoked = []harness.User{c.User("report")}
+	agent := c.StartAgent(c.UserFolder("app"))
+	folder := strings.TrimPrefix(c.find(read(t, c.InitPath("a", "repld.yml")), `(file://[^\s"',}]+)`), "file://")
+	chunks := func() []string {
+		paths, err := filepath.Glob(filepath.Join(folder, "*/default/log/*"))
+		cluster.Must(t, err)
+		return paths
+	}
+	target := c.revoke()
+	lost := chunks()[len(chunks())-1]
+	c.shell(c.active(), "replctl backup create", 0)
+	c.revoke()
+	killAll := func() {
+		for _, n := range c.Nodes() {
+			n.Kill()
+		}
+	}
+	killAll()
+	offSite := filepath.Join(t.TempDir(), "copy")
+	cluster.Must(t, os.Remove(lost))
+	cluster.Must(t, os.CopyFS(offSite, os.DirFS(folder)))
+	restoreStopped := func(flags string) {
+		for _, n := range c.Nodes() {
+			c.shell(n, "replctl restore "+n.Dir+" --whole-cluster --force"+flags, 0)
+		}
+	}
+	startAll := func() {
+		for _, n := range c.Nodes() {
+			n.Start()
+		}
+		c.WaitActive(0, waitLong)
+	}
+	for _, restore := range []func(){
+		func() {
+			restoreStopped(target)
+			startAll()
+		},
+		func() {
+			c.rebuild(c.Nodes()...)
+			c.WaitMeshed()
+			c.shell(c.Node("a"), "replctl restore --in-place --force --from file://"+offSite+target, 0)
+		},
+		func() { // the nodes have a later history, which their start does not read
+			restoreStopped(" --latest")
+			startAll()
+			c.awaitArchived(c.active().Node)
+			for _, n := range c.Nodes() {
+				n.Stop()
+			}
+			restoreStopped(" --generation 1" + target)
+			startAll()
+		},
+	} {
+		killAll()
+		cluster.Must(t, os.RemoveAll(folder))
+		cluster.Must(t, os.CopyFS(folder, os.DirFS(offSite)))
+		for _, n := range c.Nodes() {
+			n.Wipe()
+			c.putFileBack(n)
+		}
+		restore()
+		c.expectLogins(c.Cluster, agent)
+	}
+}

@@ -173,7 +173,8 @@ func (a *attempt) readCopy() (err error) {
 func (a *attempt) resetFacts(history string) {
 	a.facts = rules.Facts{
 		RestoreRequest: *a.record.Request, Content: a.record.Content, Alone: a.record.Alone,
-		Group: a.o.Group, Coordinator: a.self.Node, History: history, Stopped: a.dir == a.o.Data,
+		Newest: a.record.Newest,
+		Group:  a.o.Group, Coordinator: a.self.Node, History: history, Stopped: a.dir == a.o.Data,
 		Unsharded: !a.o.Shard, Configured: a.o.Configured, FixedMembers: a.o.FixedMembers,
 	}
 }

@@ -99,8 +99,9 @@ func TestRestoreAcrossAGapKeepsUsersOrRefuses(t *testing.T) {
 	for name, c := range map[string]struct {
 		start, end wal.LSN
 		rows       map[string]string
-		uncounted  string // the archive ends at LSN 20
-		want       string // the kept changes, or a part of the refusal
+		uncounted  string  // the archive ends at LSN 20
+		newest     wal.LSN // of the rows that the command has recorded
+		want       string  // the kept changes, or a part of the refusal
 	}{
 		"trimmed log":          {start: 15, end: 20, rows: rotated, want: "map[app:on #new]"},
 		"no user is left":      {start: 15, end: 20, rows: map[string]string{}, want: "map[app:]"},
@@ -108,12 +109,20 @@ func TestRestoreAcrossAGapKeepsUsersOrRefuses(t *testing.T) {
 		"node before target":   {end: 5, rows: older, want: "map[]"},
 		"whole log of 0.9.0":   {end: 20, uncounted: "gap", want: "map[]"},
 		"trimmed log of 0.9.0": {start: 15, end: 20, want: "upgrade or repair that node"},
-		"node behind archive":  {end: 12, rows: rotated, uncounted: "gap", want: "--latest first"},
-		"lost site":            {uncounted: "gap", want: "--latest first"},
+		"node behind archive":  {end: 12, rows: rotated, uncounted: "gap", want: "once --latest can be"},
+		"lost site":            {uncounted: "gap", want: "once --latest can be"},
+		"lost site, recorded":  {uncounted: "gap", newest: 20, want: "map[app:on #recorded]"},
+		"recorded too early":   {uncounted: "gap", newest: 19, want: "once --latest can be"},
+		"node behind record":   {end: 12, rows: older, uncounted: "gap", newest: 20, want: "map[app:on #recorded]"},
+		"node after record":    {end: 21, rows: rotated, uncounted: "gap", newest: 20, want: "map[app:on #new]"},
+		"0.9.0 at record":      {start: 15, end: 20, newest: 20, want: "map[app:on #recorded]"},
 	} {
 		f := sealedFacts()
 		f.ToLSN, f.Force, f.Uncounted = 10, true, c.uncounted
 		f.Seen = map[string]wal.Position{old: at(20)}
+		if c.newest > 0 {
+			f.Newest = NewestUsers{End: at(c.newest), Rows: map[string]string{"app": "on #recorded"}}
+		}
 		f.Content = Content{Users: []string{"app"}, UserRows: map[string]string{"app": "on #old"}}
 		for _, m := range f.Machines {
 			m.Copies[0] = Copy{History: old, HasData: c.end > 0, Start: at(c.start), End: at(c.end), UserRows: c.rows}

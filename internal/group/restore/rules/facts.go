@@ -100,6 +100,9 @@ type Facts struct {
 	Stopped bool
 	// Checked is set if the copy has been completed for a plan, from logs that are not sealed.
 	Checked bool
+	// Closed is set if no copy was described while it was open, although none is sealed.
+	Closed  bool
+	Newest  NewestUsers  // see [Record]
 	Content Content      // of the copy
 	End     wal.Position // of the copy; after the seal, of the completed one
 

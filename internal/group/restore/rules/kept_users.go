@@ -25,6 +25,14 @@ type KeptUsers struct {
 	Changes layout.UserChanges `json:"changes"`
 }
 
+// NewestUsers are the rows of all users at a late position of the history that a restore replaces.
+// The command records them where no log leads there, because the node that decides may not find
+// them again.
+type NewestUsers struct {
+	End  wal.Position      `json:"end"`
+	Rows map[string]string `json:"rows"` // nil if they are not known
+}
+
 var keptUsersMagic = envelope.Magic{'R', 'K', 'U', '1'}
 
 // Write durably stores k in the directory of a group. Without changes, it removes the file.
@@ -94,10 +102,11 @@ func (f *Facts) KeptUsers() KeptUsers {
 }
 
 // Undone describes the records that follow the target in the history that the restore replaces. If
-// no log has some of them, the changes of users are the difference to the newest node's rows.
+// no log has some of them, the changes of users are the difference to the newest known rows.
 func (f *Facts) Undone() admin.Changes {
 	_, best := f.ReplacedLog()
 	undone := Append(f.Archived, best.Undone)
+	best = f.orNewest(best)
 	if !f.comparesUsers(best) {
 		return undone
 	}
@@ -114,7 +123,15 @@ func (f *Facts) Undone() admin.Changes {
 	return undone
 }
 
-// comparesUsers reports whether the rows of a node are needed, and newer than the known ones.
+// orNewest returns the copy of a node, or one with the rows of Newest if those are as recent.
+func (f *Facts) orNewest(c Copy) Copy {
+	if n := f.Newest; n.Rows != nil && !c.End.Ahead(n.End) {
+		return Copy{Start: n.End, End: n.End, UserRows: n.Rows}
+	}
+	return c
+}
+
+// comparesUsers reports whether the rows of a copy are needed, and newer than the known ones.
 func (f *Facts) comparesUsers(c Copy) bool {
 	return c.UserRows != nil && (f.Uncounted != "" || f.hasGapBefore(c)) &&
 		c.End.Ahead(f.End) && !f.Archived.End.Ahead(c.End)
@@ -138,16 +155,18 @@ func (f *Facts) CheckKeptUsers(file ACLFile) error {
 	}
 	const former = "to accept the users of the target, with any password that was revoked since, use --former-users"
 	node, best := f.ReplacedLog()
+	best = f.orNewest(best)
 	// A node that is opening cannot read its state, but can once it is sealed.
-	if f.isSealed() && f.hasGapBefore(best) && best.UserRows == nil {
+	if (f.isSealed() || f.Closed) && f.hasGapBefore(best) && best.UserRows == nil {
 		fact := "no log has all changes of users after the target, and " + node + " has not reported its users"
-		return refusal(f.Group, ReasonUsersUnknown, fact, "upgrade or repair that node; or, "+former, nil)
+		remedy := "upgrade or repair that node, and repeat the command; or, " + former
+		return refusal(f.Group, ReasonUsersUnknown, fact, remedy, nil)
 	}
 	for history, end := range f.Seen {
 		isLater := end.Ahead(f.End) && end.Ahead(f.Archived.End) && end.Ahead(best.End)
 		if f.Uncounted != "" && (f.isSource(history) || f.isCounted(history)) && isLater {
 			fact := "no node has the newest users, and the archived log does not lead to them: " + f.Uncounted
-			remedy := "to keep them, restore with --latest first, and then to this target; or, " + former
+			remedy := "to keep them, repeat the command once --latest can be restored; or, " + former
 			return refusal(f.Group, ReasonUsersUnknown, fact, remedy, nil)
 		}
 	}

@@ -28,6 +28,8 @@ type Record struct {
 	// RecoveryPoint is the time of the copy's last record.
 	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
 	Content       Content   `json:"content,omitzero"`
+	// Newest has the users that the restore keeps, unless a node has later ones.
+	Newest NewestUsers `json:"newest_users,omitzero"`
 	// Add lists the nodes that a shard has yet to add.
 	Add []Member `json:"add,omitempty"`
 	// Alone lets the node serve before it has a standby.
