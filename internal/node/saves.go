@@ -44,6 +44,7 @@ func (n *Node) openSaves() error {
 		End:              end,
 		RestoreEpoch:     restore.Epoch,
 		NoKeys:           certain && n.hasNoKeys(),
+		NoFunctions:      certain && n.hasNoFunctions(),
 		SizeLimitChanged: stored != limit,
 		SizeLimitLowered: changed && limit > 0 && (stored == 0 || limit < stored),
 		MinFree:          int64(n.o.Disk.Reserve + 2*n.o.WAL.SegmentSize + 2*n.o.State.Memtable),
@@ -95,6 +96,17 @@ func (n *Node) hasNoKeys() bool {
 	}
 	defer n.group.State.Release()
 	return state.Metrics().Keys == 0
+}
+
+func (n *Node) hasNoFunctions() bool {
+	state, err := n.group.State.Acquire()
+	if err != nil {
+		return false
+	}
+	defer n.group.State.Release()
+	v := state.View(time.Time{})
+	err = v.EachLibrary(func(_, _ []byte) error { return errors.New("there is one") })
+	return errors.Join(err, v.Close()) == nil
 }
 
 // checkSavable refuses a state that is not the data of the group.

@@ -88,7 +88,8 @@ func TestRecordOfDeletedFile(t *testing.T) {
 	d := redisdir.Dir{Path: t.TempDir(), DumpName: "dump.rdb", AOFName: "appendonly.aof", AOFDirName: "appendonlydir"}
 	must(t, os.CopyFS(d.Path, os.DirFS("redis-server/deleted")))
 	must(t, os.MkdirAll(filepath.Join(d.Data(), "groups/default/wal"), 0o700))
-	if _, err := d.Pending(); !strings.Contains(fmt.Sprint(err), "dump.rdb was deleted") {
+	node := redisdir.Node{End: 100, Logger: slog.New(slog.DiscardHandler)}
+	if _, err := d.Open(node); !strings.Contains(fmt.Sprint(err), "dump.rdb was deleted") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -389,7 +389,7 @@ func TestStopLeavesAllWritesInAOF(t *testing.T) {
 		"redis-cli SHUTDOWN NOSAVE", // there is no AOF yet
 		"redis-cli SHUTDOWN NOSAVE",
 		"redis-cli CONFIG SET appendonly no; redis-cli SHUTDOWN NOSAVE",
-		"redis-cli -e SAVE; rm -r appendonlydir; redis-cli SHUTDOWN NOSAVE",
+		"redis-cli -e SAVE; rm -r appendonlydir; redis-cli BGREWRITEAOF; redis-cli SHUTDOWN",
 		// The port stays open too.
 		"kill $(cat pid); while ss -Hltn | grep -q :6379; do :; done",
 		// An obstacle stands for a save that does not end in time.

@@ -5,6 +5,7 @@ package redisdir
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"os/exec"
 	"strings"
@@ -235,14 +236,14 @@ func TestStartWithoutDeletedFileAsksWhetherToKeepOrErase(t *testing.T) {
 		f.must(f.serve(5).Save(both, export("saved", 5)))
 		f.must(os.RemoveAll(f.join(deleted)))
 		erased := f.copy()
-		_, err := erased.Pending()
+		_, err := erased.open(5)
 		erased.runAdvice(err, "To erase them, run: ")
 		if kept, err := erased.HasData(); kept || err != nil {
 			t.Errorf("without %s, the data remains: %v", deleted, err)
 		}
 		erased.serve(0)
 
-		if _, err = f.Pending(); f.AppendOnly {
+		if _, err = f.open(5); f.AppendOnly {
 			f.requireError(err, "or move dump and repld/redis-files out of")
 			f.must(errors.Join(os.Remove(f.join("dump")), os.Remove(f.recordPath())))
 		} else {
@@ -264,12 +265,29 @@ func TestDeletionIsNoticedHoweverTheNodeStops(t *testing.T) {
 		} else {
 			f.must(errors.Join(files.Check(nil), files.Stamp()))
 		}
-		_, err := f.Pending()
+		_, err := f.open(5)
 		f.requireError(err, "was deleted")
 		if strings.Contains(err.Error(), "put the file back") != killedInSave {
 			t.Errorf("the advice is %v", err)
 		}
 		f.must(files.Save(both, export("saved", 5)))
 		f.serve(5)
+	}
+}
+
+func TestEmptyNodeStartsWithoutDeletedFile(t *testing.T) {
+	for _, deleted := range []string{"dump", "aofs"} {
+		f := newFixture(t)
+		f.AppendOnly = deleted == "aofs"
+		f.must(f.serve(5).Save(both, export("saved", 5)))
+		f.must(os.RemoveAll(f.join(deleted)))
+		f.start("starts")
+		n := Node{End: 6, NoKeys: true, Logger: slog.New(slog.DiscardHandler)}
+		_, err := f.Open(n)
+		f.requireError(err, "was deleted") // its functions would return
+		n.NoFunctions = true
+		_, err = f.Open(n)
+		f.must(err)
+		f.serve(7) // it was killed after a write
 	}
 }

@@ -35,6 +35,7 @@ type facts struct {
 	requestsDump            bool
 
 	// These are false until the node has recovered its data.
+	filled bool // the data may have keys or functions
 	behind bool // the data lacks a part of the last save, and has no peer or archive
 	ahead  bool // the data may have writes that the files lack
 }
@@ -110,6 +111,7 @@ func decide(f facts) verdict {
 // request, for the node to serve its own data.
 func servesWithoutStray(f facts) bool {
 	f.strayBase, f.staleIncr, f.requested = false, false, false
+	f.filled = true // it is not known yet
 	return decide(f) == serve
 }
 
@@ -121,7 +123,8 @@ func decideWithData(f facts) verdict {
 		return refuseMixedWithSave
 	case f.mixed:
 		return refuseMixed
-	case f.deleted && !f.changed: // Redis would start empty, so the keys may be meant to be gone
+	case f.deleted && f.filled && !f.changed:
+		// Redis would start empty, so the keys may be meant to be gone.
 		return refuseDeleted
 	case !f.anyFile, f.onlyEmpty && !f.recorded:
 		return serve

@@ -97,8 +97,8 @@ func TestImportsWhatRedisWouldLoad(t *testing.T) {
 			if strings.Contains(x.files, " ") {
 				f.start("but " + manifest + " was imported")
 				f.must(errors.Join(os.Remove(f.join("dump")), os.RemoveAll(f.join("aofs"))))
-				f.start("was deleted")
-				f.write("repld/identity", "")
+				_, err := f.open(5)
+				f.requireError(err, "was deleted")
 				f.must(os.Remove(f.recordPath()))
 			}
 			f.start("starts")

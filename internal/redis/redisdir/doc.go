@@ -19,7 +19,8 @@
 // crash before that, it starts over. Every later start and every save compares the files with the
 // record, because a difference means that a Redis has run, or that someone has restored a backup.
 // A start without the file that Redis would load is refused too, because its deletion may be meant
-// to erase the keys.
+// to erase the keys, unless the node has none. An AOF that is deleted while the node runs stays so,
+// as with Redis, until a client asks for a new one.
 //
 // A save adds its files to the record before it renames them, and removes the old entries
 // afterwards. After a crash at any step, each file is therefore complete and in the record.

@@ -21,6 +21,8 @@ import (
 type Node struct {
 	End    wal.LSN // of its log
 	NoKeys bool    // it is known to have none
+	// NoFunctions is like NoKeys for function libraries.
+	NoFunctions bool
 	// RestoreEpoch is the first epoch after the last replctl restore, or 0.
 	RestoreEpoch wal.Epoch
 	// The configured size limit differs from that of the data, or is stricter.
@@ -57,6 +59,8 @@ type Saved struct {
 	AOFAt wal.Position
 	// Complete means that each file of a save exists.
 	Complete bool
+	// AOFDeleted means that someone has deleted the AOF; see [ErrAOFDeleted].
+	AOFDeleted bool
 	// Outdated means that Redis would find no usable AOF, or a file that a load, a save or an
 	// append has superseded. It also holds for an AOF that jobs would not find by its names.
 	Outdated bool
@@ -83,6 +87,7 @@ func (d Dir) Open(n Node) (*Files, error) {
 	}
 	s.behind = (n.End == 0 || n.End < s.record.lsn) && !d.Replicated
 	s.ahead = n.End != s.record.lsn
+	s.filled = !n.NoKeys || !n.NoFunctions
 	switch source, err := d.judge(s); {
 	case err != nil:
 		return nil, err
@@ -94,6 +99,7 @@ func (d Dir) Open(n Node) (*Files, error) {
 			"one, stop both, and run: mkdir "+shellWord(d.separate().Data()), "data", d.Data())
 	}
 	f := &Files{d: d, minFree: n.MinFree, freeBytes: freeBytes, afterStep: func() {}}
+	s.deleted = false     // nothing was left to erase, so later keys must not be refused for it
 	s.inodesDiffer = true // each start advances the serial
 	f.recovered = n.End > 0
 	d.removeTemps()
@@ -127,7 +133,7 @@ func (f *Files) acceptAtStart(s survey, log *slog.Logger) error {
 }
 
 // accept records the files of s. One that is absent now is foreign when it returns. If Redis would
-// have loaded it, its name stays until the next save, so that a start notices the deletion.
+// have loaded it, its name stays until a save replaces it, so that a start notices the deletion.
 func (f *Files) accept(s survey) error {
 	err := f.d.settle(&s)
 	f.last = s
@@ -136,7 +142,7 @@ func (f *Files) accept(s survey) error {
 	}
 	files := s.files
 	if s.deleted {
-		files = append(slices.Clip(files), file{Name: s.deletedName, Size: -1})
+		files = append(slices.Clip(files), s.deletedEntry())
 	}
 	switch r := &f.last.record; {
 	case !slices.EqualFunc(files, r.Files, file.hasContentOf):
@@ -159,10 +165,11 @@ func (f *Files) LastWrite() time.Time { return *cmp.Or(f.wroteAt.Load(), new(tim
 func (f *Files) Saved() Saved {
 	s := f.last
 	saved := Saved{
-		LSN:      s.record.lsn,
-		AOFAt:    f.aofAt,
-		Complete: s.hasDump && s.selected,
-		Outdated: f.isOutdated(),
+		LSN:        s.record.lsn,
+		AOFAt:      f.aofAt,
+		Complete:   s.hasDump && s.selected,
+		Outdated:   f.isOutdated(),
+		AOFDeleted: f.isAOFDeleted(),
 	}
 	if s.anyFile {
 		saved.Time = time.Unix(0, s.files[0].Modified)
@@ -175,6 +182,10 @@ func (f *Files) Saved() Saved {
 func (f *Files) HasAOF() bool {
 	changed := slices.ContainsFunc(f.last.changedNames, f.d.isOfAOF)
 	return f.last.hasListed() && !changed && !f.damaged && !f.unreadable
+}
+
+func (f *Files) isAOFDeleted() bool {
+	return f.d.AppendOnly && f.last.deleted && f.d.isOfAOF(f.last.deletedName)
 }
 
 func (f *Files) isOutdated() bool {
@@ -290,8 +301,9 @@ func (f *Files) Check(exports []Export) error {
 	if f.unreadable = err != nil; f.unreadable {
 		return err
 	}
-	requested := f.last.requested || len(f.d.requests()) > 0
-	if (len(exports) > 0 && f.err != nil) || requested || !slices.EqualFunc(files, f.last.files, isSame) {
+	// The files do not show that a request is withdrawn, or that a deletion has left the record.
+	pending := f.last.requested || len(f.d.requests()) > 0 || f.isAOFDeleted()
+	if (len(exports) > 0 && f.err != nil) || pending || !slices.EqualFunc(files, f.last.files, isSame) {
 		f.err = f.check(exports)
 	}
 	return f.err

@@ -21,13 +21,28 @@ type Plan struct {
 	AOF      bool // it needs [Dir.AppendOnly]
 	// Continued lets [Files.Append] follow. The export must be exactly the state at its LSN.
 	Continued bool
+	// Recreate lets AOF replace one that was deleted.
+	Recreate bool
 }
+
+// ErrAOFDeleted means that the AOF was deleted while the node ran. Redis would start empty then, so
+// that may be meant to erase the keys. As in Redis, only a request writes it again.
+var ErrAOFDeleted = errors.New("the AOF was deleted, but the node still has all keys: to keep " +
+	"them, send BGREWRITEAOF; otherwise the next start is refused, and names the command that " +
+	"erases them")
 
 // Save replaces files by the RDB file that export writes. export returns an LSN of this node up to
 // which the file has all writes, as the AOF must if it stays. The files are durable on return.
 func (f *Files) Save(p Plan, export func(io.Writer) (wal.LSN, error)) error {
 	rewrites := p.AOF && f.d.AppendOnly
-	if err := f.checkBeforeWrite(rewrites); err != nil {
+	check := func() error {
+		err := f.checkBeforeWrite(rewrites)
+		if err == nil && rewrites && !p.Recreate && f.isAOFDeleted() {
+			return ErrAOFDeleted
+		}
+		return err
+	}
+	if err := check(); err != nil {
 		return err
 	}
 	defer f.d.removeTemps()
@@ -56,7 +71,7 @@ func (f *Files) Save(p Plan, export func(io.Writer) (wal.LSN, error)) error {
 	if err != nil {
 		return err
 	}
-	if err := f.checkBeforeWrite(rewrites); err != nil { // the export may have taken long
+	if err := check(); err != nil { // the export may have taken long
 		return err
 	}
 	if !rewrites {
@@ -98,6 +113,9 @@ func (f *Files) writeLayout(p aofPlan) ([]file, error) {
 func (f *Files) publish(written []file, obsolete []string, lsn wal.LSN) error {
 	d, before := f.d, f.last
 	both := record{Files: slices.Concat(before.files, written), lsn: max(lsn, savedEarlier)}
+	if f.isAOFDeleted() && !slices.ContainsFunc(written, func(w file) bool { return d.isOfAOF(w.Name) }) {
+		both.Files = append(both.Files, before.deletedEntry())
+	}
 	if before.other && !d.AppendOnly && before.record.Source == d.DumpName {
 		both.Source = d.DumpName // the AOF has still not been loaded
 	}
@@ -121,18 +139,24 @@ func (f *Files) publish(written []file, obsolete []string, lsn wal.LSN) error {
 	return f.recordSave(both, slices.Concat(written, before.files))
 }
 
-// recordSave reduces r to the present files. It leaves out any that is not one of own.
+// recordSave reduces r to the present files. It leaves out any that is not one of own. If the file
+// that Redis would load has been deleted, its name stays; see [Files.accept].
 func (f *Files) recordSave(r record, own []file) error {
 	present, err := f.d.list()
 	if err != nil {
 		return err
 	}
+	now := survey{files: present, record: r}
+	f.d.selectFile(&now)
 	r.Files = nil
 	for _, p := range present {
 		if o, _ := find(own, p.Name); isUnmodified(o, p) {
 			p.SHA256 = o.SHA256
 			r.Files = append(r.Files, p)
 		}
+	}
+	if now.deletedName = f.d.findDeleted(now); now.deletedName != "" {
+		r.Files = append(r.Files, now.deletedEntry())
 	}
 	if err := f.d.commit(r); err != nil {
 		return err

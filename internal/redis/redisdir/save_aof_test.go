@@ -111,10 +111,34 @@ func TestRunningNodeNoticesLossOfAOF(t *testing.T) {
 
 func TestDeletedFileDoesNotResetSilently(t *testing.T) {
 	// With appendonly yes, Redis does not load the snapshot.
-	for name, want := range map[string]string{"dump": "starts", "aofs": "was deleted", manifest: "was deleted"} {
+	for name, want := range map[string]string{"dump": "<nil>", "aofs": "was deleted", manifest: "was deleted"} {
 		f, _ := withBase(t)
 		f.must(os.RemoveAll(f.join(name)))
-		f.start(want)
+		_, err := f.open(5)
+		f.requireError(err, want)
+	}
+}
+
+// Redis starts empty after each of these deletions, whatever it has saved since.
+func TestAOFThatIsDeletedWhileRunningStaysDeleted(t *testing.T) {
+	for _, names := range []string{"aofs", manifest, "aofs dump"} {
+		f, files := withBase(t)
+		f.must(files.Save(both, export("saved", 5)))
+		for name := range strings.FieldsSeq(names) {
+			f.must(os.RemoveAll(f.join(name)))
+		}
+		for lsn := range wal.LSN(2) {
+			f.requireError(files.Save(continued, export("new", 6+lsn)), "send BGREWRITEAOF")
+			f.must(files.Save(Plan{Snapshot: true}, export("new", 6+lsn)))
+		}
+		_, err := f.copy().open(7)
+		f.requireError(err, manifest+" was deleted")
+		if !files.Saved().AOFDeleted {
+			t.Errorf("without %s, the deletion is not reported", names)
+		}
+		f.must(files.Save(Plan{AOF: true, Recreate: true}, export("new", 7)))
+		f.must(files.Save(continued, export("new", 7)))
+		f.serve(7)
 	}
 }
 

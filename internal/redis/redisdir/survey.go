@@ -95,19 +95,26 @@ func (d Dir) survey() (s survey, err error) {
 }
 
 // findDeleted returns a recorded file without which Redis would start empty, or "".
-func (d Dir) findDeleted(s survey) string {
+// It prefers the one that Redis would load, because a save may write the other again.
+func (d Dir) findDeleted(s survey) (other string) {
 	if s.selected {
 		return ""
 	}
 	for _, f := range s.record.Files {
 		isLoaded := f.Name == d.DumpName || f.Name == d.manifest() || f.Name == d.AOFName
-		matters := d.isOfAOF(f.Name) == d.AppendOnly || !s.anyFile
-		if isLoaded && matters && d.isAbsent(f.Name) && !d.isUnpublished(f) {
+		switch {
+		case !isLoaded || !d.isAbsent(f.Name) || d.isUnpublished(f):
+		case d.isOfAOF(f.Name) == d.AppendOnly:
 			return f.Name
+		case !s.anyFile:
+			other = cmp.Or(other, f.Name)
 		}
 	}
-	return ""
+	return other
 }
+
+// deletedEntry stands for the deleted file in the record. No file has its content.
+func (s survey) deletedEntry() file { return file{Name: s.deletedName, Size: -1} }
 
 // isUnpublished reports whether f belongs to an unfinished save, which records its files before it
 // gives them their names.

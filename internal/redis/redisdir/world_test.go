@@ -118,6 +118,7 @@ func (w world) facts() facts {
 		hidesKeys:  own == noKeys && other > noKeys,
 		replicated: w.replicated, hasData: w.data, marked: w.marked, recorded: w.recorded,
 		deleted:      w.lacksRecorded(),
+		filled:       true,
 		importedElse: w.source == 1-w.selected,
 		changed:      changed || (foreignTail && !w.saving),
 		grown:        (w.hasTail() && w.tail == uncommitted) || (foreignTail && w.saving),

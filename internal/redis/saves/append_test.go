@@ -356,3 +356,36 @@ func TestFirstRewriteAfterKillIsNeitherDelayedNorAborted(t *testing.T) {
 		})
 	}
 }
+
+func TestDeletedAOFIsWrittenAgainOnlyOnRequest(t *testing.T) {
+	for name, request := range map[string]func(*node){
+		"none":         nil,
+		"BGREWRITEAOF": func(n *node) { n.StartRewrite() },
+		"appendonly": func(n *node) {
+			n.SetAppendOnly(false)
+			synctest.Wait()
+			n.SetAppendOnly(true)
+		},
+	} {
+		n := &node{atStart: redisdir.Saved{Complete: true}}
+		n.room.Store(100)
+		n.aofDeleted.Store(true)
+		n.run(t, nil, time.Second, func(t *testing.T, n *node) {
+			n.applied.Store(5)
+			time.Sleep(time.Hour)
+			err := n.Save(t.Context())
+			if err != nil || n.saved.Load() != 5 || n.attempts.Load() != 1 || !n.alarmed.Load() {
+				t.Errorf("%s: %d attempts, alarm %t: %v", name, n.attempts.Load(), n.alarmed.Load(), err)
+			}
+			if request != nil {
+				request(n)
+				time.Sleep(time.Minute)
+			}
+			err, stays := n.stop(), request == nil
+			if errors.Is(err, redisdir.ErrAOFDeleted) != stays || (n.rewrites.Load() == 0) != stays ||
+				n.alarmed.Load() != stays {
+				t.Errorf("%s: %d rewrites, alarm %t: %v", name, n.rewrites.Load(), n.alarmed.Load(), err)
+			}
+		})
+	}
+}

@@ -5,7 +5,8 @@
 // The AOF gets appends while a [Cursor] holds its state. Each save and each stop begins with one,
 // so a slow step that is cut short leaves a current AOF. A rewrite follows a request, a stop that
 // saves, the loss of the cursor, and an append after which the AOF is mostly old data. If it fails,
-// the appends go on.
+// the appends go on. An AOF that was deleted is written again only for BGREWRITEAOF, or when
+// appendonly is turned on. Until then, saves write only the snapshot, and a stop fails.
 //
 // One pure rule, facts, says whether the files lack writes, and which step a stop or turning
 // appendonly off takes next. The result of a stop is that check, repeated after its last step.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"repld/internal/redis/redisdir"
 	"repld/wal"
 )
 
@@ -130,6 +131,9 @@ func (s *Saver) complete(saves bool) error {
 // rewriteOwnState waits for no other node, because a stop without a save is the way out if saves
 // fail.
 func (s *Saver) rewriteOwnState() error {
+	if s.isAOFDeleted() {
+		return redisdir.ErrAOFDeleted
+	}
 	c, err := s.o.Pin()
 	if c == nil {
 		return err
@@ -138,7 +142,7 @@ func (s *Saver) rewriteOwnState() error {
 	s.o.Logger.Info("rewriting the AOF, because it cannot take an append; if this is " +
 		"interrupted, only the AOF lacks writes")
 	s.dropCursor(errReplaced)
-	s.attempt(context.Background(), attempt{aof: true, began: time.Now()})
+	s.attempt(context.Background(), attempt{appendOnly: true, aof: true, began: time.Now()})
 	return s.aof.err
 }
 

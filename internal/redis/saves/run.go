@@ -85,7 +85,14 @@ func (s *Saver) awaitsSpace() bool {
 }
 
 // failure returns the error of a save or an append that no later one has made good.
-func (s *Saver) failure() error { return cmp.Or(s.aof.err, s.snapshot.err, s.rewriteErr) }
+func (s *Saver) failure() error {
+	if s.isAOFDeleted() {
+		return errors.Join(redisdir.ErrAOFDeleted, s.snapshot.err)
+	}
+	return cmp.Or(s.aof.err, s.snapshot.err, s.rewriteErr)
+}
+
+func (s *Saver) isAOFDeleted() bool { return s.o.Files.Saved().AOFDeleted && s.Status().AppendOnly }
 
 // isPaused reports whether scheduled work has to wait.
 func (s *Saver) isPaused(notBefore time.Time) bool {
@@ -98,6 +105,8 @@ func (s *Saver) isPaused(notBefore time.Time) bool {
 func (s *Saver) isAOFDue(notBefore time.Time) bool {
 	interval := aofInterval
 	switch {
+	case s.isAOFDeleted():
+		return false
 	case s.aof.forClient:
 		interval = savePause
 	case s.aof.inherited && s.cursor == nil:
@@ -118,6 +127,7 @@ func (s *Saver) isSnapshotDue() bool {
 type attempt struct {
 	request       *request // that it answers, or nil
 	began         time.Time
+	appendOnly    bool
 	snapshot, aof bool // the files that it brings up to date
 	current       bool // they need all acknowledged writes
 	rewrites      bool // otherwise an append is enough for the AOF
@@ -166,6 +176,7 @@ func (s *Saver) handOver(a attempt) bool {
 	s.mu.running = false
 	s.mu.status.Began = time.Time{}
 	s.mu.next.aborted = a.request
+	s.mu.next.recreate = s.mu.next.recreate || a.request.recreatesAOF()
 	return true
 }
 
@@ -209,9 +220,11 @@ func (s *Saver) noteFailure(a attempt) {
 
 func (s *Saver) begin(now time.Time, yield context.CancelFunc) attempt {
 	due := s.isSnapshotDue()
+	deleted := s.isAOFDeleted()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := attempt{request: s.mu.next, began: now, aof: s.mu.status.AppendOnly}
+	a := attempt{request: s.mu.next, began: now, appendOnly: s.mu.status.AppendOnly}
+	a.aof = a.appendOnly && (!deleted || a.request.recreatesAOF())
 	a.snapshot = due || a.request.wantsSnapshot() || !a.aof
 	a.current = a.request != nil || s.mu.copyWaits || s.outdated
 	s.mu.next = nil
@@ -228,7 +241,7 @@ func (s *Saver) begin(now time.Time, yield context.CancelFunc) attempt {
 // writeFiles replaces the cursor only once a rewrite has succeeded, so that appends can follow one
 // that fails or that a stop aborts.
 func (s *Saver) writeFiles(ctx context.Context, a attempt) (at wal.Position, err error) {
-	if err := s.o.Files.SetAppendOnly(a.aof); err != nil {
+	if err := s.o.Files.SetAppendOnly(a.appendOnly); err != nil {
 		return at, err
 	}
 	s.o.Files.SetPreamble(s.Preamble())
@@ -248,7 +261,10 @@ func (s *Saver) writeFiles(ctx context.Context, a attempt) (at wal.Position, err
 		ctx, done = s.outliveStop(ctx)
 		defer done()
 	}
-	at, err = s.export(ctx, redisdir.Plan{Snapshot: a.snapshot, AOF: true, Continued: next != nil}, next)
+	plan := redisdir.Plan{
+		Snapshot: a.snapshot, AOF: true, Continued: next != nil, Recreate: a.request.recreatesAOF(),
+	}
+	at, err = s.export(ctx, plan, next)
 	if err == nil {
 		s.dropCursor(errReplaced)
 		s.cursor = next

@@ -128,12 +128,15 @@ type request struct {
 	background bool // a client may wait for LASTSAVE to change
 	forClient  bool // which may copy the files next
 	forStop    bool
+	recreate   bool     // an AOF that was deleted is wanted again
 	aborted    *request // it gets the same answer
 	done       chan struct{}
 	err        error
 }
 
 func (r *request) wantsSnapshot() bool { return r != nil && r.snapshot }
+
+func (r *request) recreatesAOF() bool { return r != nil && r.recreate }
 
 func (r *request) isForStop() bool { return r != nil && r.forStop }
 
@@ -235,7 +238,9 @@ func (s *Saver) SetAppendOnly(on bool) {
 	defer s.mu.Unlock()
 	switch was := s.mu.status.AppendOnly; {
 	case on && !was:
-		s.requestLocked().snapshot = true
+		r := s.requestLocked()
+		r.snapshot = true
+		r.recreate = true
 		s.mu.status.AppendOnly = true
 	case on:
 		s.releaseAOFEndedLocked()
@@ -294,10 +299,22 @@ func (s *Saver) requestLocked() *request {
 func (s *Saver) Start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.startLocked()
+}
+
+// StartRewrite is like [Saver.Start], and also replaces an AOF that was deleted.
+func (s *Saver) StartRewrite() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.startLocked().recreate = true
+}
+
+func (s *Saver) startLocked() *request {
 	r := s.requestLocked()
 	r.snapshot = true
 	r.background = true
 	r.forClient = true
+	return r
 }
 
 // SetCopying says that a client begins or ends a copy of the AOF. [Status.Rewriting] is true from

@@ -19,10 +19,10 @@ type node struct {
 	copiedAt time.Time // see Files.LastWrite
 	atStart  redisdir.Saved
 	*Saver
-	stop                     func() error
-	aof, epoch               atomic.Uint64
-	applied, saved, attempts atomic.Uint64
-	full, alarmed            atomic.Bool
+	stop                      func() error
+	aof, epoch                atomic.Uint64
+	applied, saved, attempts  atomic.Uint64
+	full, alarmed, aofDeleted atomic.Bool
 	appends
 }
 
@@ -30,9 +30,14 @@ type files struct{ n *node }
 
 func (files) Check([]redisdir.Export) error { return nil }
 func (files) SetAppendOnly(bool) error      { return nil }
-func (files) HasAOF() bool                  { return true }
+func (f files) HasAOF() bool                { return !f.n.aofDeleted.Load() }
 func (files) Stamp() error                  { return nil }
-func (f files) Saved() redisdir.Saved       { return f.n.atStart }
+
+func (f files) Saved() redisdir.Saved {
+	saved := f.n.atStart
+	saved.AOFDeleted = f.n.aofDeleted.Load()
+	return saved
+}
 
 func (f files) Save(p redisdir.Plan, export func(io.Writer) (wal.LSN, error)) error {
 	f.n.attempts.Add(1)
@@ -47,6 +52,7 @@ func (f files) Save(p redisdir.Plan, export func(io.Writer) (wal.LSN, error)) er
 		return errors.New("full")
 	}
 	if p.AOF {
+		f.n.aofDeleted.Store(f.n.aofDeleted.Load() && !p.Recreate)
 		f.n.rewrites.Add(1)
 		f.n.outgrown.Store(false)
 		f.n.aof.Store(uint64(lsn))

@@ -24,8 +24,9 @@ func saveCommands() []*commands.Command {
 		},
 		{
 			Name: "bgrewriteaof", Arity: 1, Flags: flags, Since: "1.0.0",
-			Do:  withSession(cmdBgRewriteAOF),
-			Doc: "Like BGSAVE. In place of Redis, it needs appendonly yes.",
+			Do: withSession(cmdBgRewriteAOF),
+			Doc: "Like BGSAVE. In place of Redis, it needs appendonly yes, and also replaces an " +
+				"AOF that was deleted.",
 		},
 		{
 			Name: "lastsave", Arity: 1, Since: "1.0.0", Do: withSession(cmdLastSave),
@@ -60,7 +61,7 @@ func cmdBgSave(c *call) error {
 	if c.s.srv.opts.Saves == nil {
 		return c.Fail(noSaves)
 	}
-	c.startSave()
+	c.startSave(c.s.srv.opts.Saves.Start)
 	c.W.Simple("Background saving started")
 	return nil
 }
@@ -72,21 +73,21 @@ func cmdBgRewriteAOF(c *call) error {
 	case !saver.Status().AppendOnly:
 		return c.Fail("ERR this node writes no AOF: use BGSAVE, or start it with --appendonly yes")
 	}
-	c.startSave()
+	c.startSave(c.s.srv.opts.Saves.StartRewrite)
 	c.W.Simple("Background append only file rewriting started")
 	return nil
 }
 
 // startSave requests a save. That of a transaction has to wait for the commit.
-func (c *call) startSave() {
+func (c *call) startSave(start func()) {
 	srv := c.s.srv
 	if c.Txn == nil {
-		srv.opts.Saves.Start()
+		start()
 		return
 	}
 	go srv.opts.Backend.Submit(backend.WithoutEffects(srv.ctx),
 		func(backend.Sequence) error { return nil },
-		func(wal.LSN, error) { srv.opts.Saves.Start() })
+		func(wal.LSN, error) { start() })
 }
 
 func cmdLastSave(c *call) error {
