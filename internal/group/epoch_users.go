@@ -10,12 +10,15 @@ import (
 // A rollback gives up records, but keeps their changes of users. These follow the epoch-start
 // record in its frame, so each node that has the epoch has them too (R43).
 
-// keptUsers returns the changes of users that a point-in-time promotion or a restore would undo.
+// keptUsers returns the changes of users that a point-in-time promotion or a restore would undo,
+// or those with which a new group begins.
 // Call it before the log is truncated.
 func (ew *epochWriter) keptUsers(start wal.EpochStart) (layout.UserChanges, error) {
 	end := ew.log.End()
 	if start.CutAt != 0 {
 		end = start.Previous
+	} else if end == (wal.Position{}) && ew.o.FirstUsers != nil {
+		return ew.o.FirstUsers(), nil
 	}
 	kept, err := rules.ReadKeptUsers(ew.o.FS, ew.groupDir())
 	if err != nil {

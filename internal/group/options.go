@@ -38,6 +38,8 @@ type Options struct {
 	Memory *membudget.Budget
 	// Siblings is set if the process hosts several groups.
 	Siblings *diskspace.Siblings
+	// FirstUsers returns the rows of users with which a new group begins. It is optional.
+	FirstUsers func() map[string]string
 
 	Cluster string // required; the same on all nodes
 	Name    string // required

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -19,6 +18,10 @@ type ACLFile interface {
 	// RemoveUser durably removes a user, unless the file gives it other rules, and begins a reload.
 	RemoveUser(name, rules string) error
 }
+
+// alarmUsersFile is raised while lines of the ACL file do not count, and an operator may rely on
+// them.
+const alarmUsersFile = "users-file"
 
 const (
 	reloadTimeout = 10 * time.Second
@@ -63,18 +66,14 @@ func (n *Node) fileUser(ctx context.Context, req admin.FileUserRequest, _ func(a
 // SetACL replaces the users of the ACL file, and returns how many connections that has closed. The
 // error names the edited lines that have no effect; the others are in force.
 func (n *Node) SetACL(a *acl.List) (closed int, err error) {
-	_, before := n.server.FileLines()
 	closed = n.server.SetACL(a)
-	_, after := n.server.FileLines()
-	for _, name := range slices.Sorted(maps.Keys(after)) {
-		// The edit may be meant to revoke a password (R43).
-		if was := before[name]; was != "" && was != after[name] {
-			err = errors.Join(err, fmt.Errorf("the edit of %[1]s in client.acl_file has no effect, because the "+
-				"cluster has changed or removed that user: use replctl user rotate or set, or put the line in "+
-				"force with replctl user remove %[1]s --use-file", name))
-		}
-	}
-	return closed, err
+	return closed, n.users.CheckLines()
+}
+
+// OverriddenLines returns the users whose lines in the ACL file have no effect, sorted.
+func (n *Node) OverriddenLines() []string {
+	_, overridden := n.server.FileLines()
+	return slices.Sorted(maps.Keys(overridden))
 }
 
 // fileLine returns the rules that the ACL file has for a user, in force or not, or "".
@@ -100,7 +99,6 @@ func (n *Node) DiagnoseUsers(c *admin.Checkup) {
 	if n.server.FileUsers()["default"] == "" {
 		delete(c.Users, "default")
 	}
-	_, overridden := n.server.FileLines()
-	c.Overridden = slices.Sorted(maps.Keys(overridden))
+	c.Overridden = n.OverriddenLines()
 	c.Denied = n.server.DeniedSince(time.Now().Add(-time.Hour))
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"repld/internal/group/users"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/server"
 	"repld/test/support/bubble"
@@ -138,15 +139,74 @@ func TestShippingStandbyKeepsItsOwnUsers(t *testing.T) {
 // R43: the operator must not believe that the edit has revoked a password.
 func TestEditOfOverriddenLineIsAnError(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		a := startThreeNodes(t, withOldFile).nodes["a"]
-		revokeOldFile(t, a)
-		edited, _ := server.ParseACL("user app on >edited " + allRights + "\nuser gone on >old " + allRights)
-		_, err := a.SetACL(edited)
-		if text := fmt.Sprint(err); !strings.Contains(text, "remove app --use-file") || strings.Contains(text, "gone") {
-			t.Errorf("got %v", err)
+		const gone = "user gone on >old " + allRights + "\n"
+		const old, edited = gone + "user app on >old " + allRights, gone + "user app on >edited " + allRights
+		file := old
+		c := startThreeNodes(t, func(name string, o *Options) {
+			withUsers(name, o)
+			o.Client.ACL, _ = server.ParseACL(file)
+		})
+		revokeOldFile(t, c.nodes["a"])
+		reload := func(text string) {
+			t.Helper()
+			list, _ := server.ParseACL(text)
+			_, err := c.nodes["b"].SetACL(list)
+			said := fmt.Sprint(err)
+			if strings.Contains(said, "remove app --use-file") != (text == edited) || strings.Contains(said, "gone") {
+				t.Errorf("%q: %v", text, err)
+			}
+			c.nodes["b"].waitForAlarm(alarmUsersFile, text == edited)
 		}
-		_, err = a.changeUser(admin.UserChange{Name: "app", Delete: true, UseFile: true})
+		for _, text := range []string{old, edited, edited, gone, edited, gone, old} {
+			reload(text)
+		}
+		for _, file = range []string{old, edited} {
+			c.stop("b")
+			c.start("b")
+			c.nodes["b"].waitForAlarm(alarmUsersFile, file == edited)
+			reload(file)
+			c.nodes["b"].expectLogins(map[string]string{"app new": "+OK", "app edited": "-WRONGPASS"})
+		}
+		_, err := c.nodes["a"].changeUser(admin.UserChange{Name: "app", Delete: true, UseFile: true})
 		requireNoError(t, err)
-		a.expectLogins(map[string]string{"app edited": "+OK", "app new": "-WRONGPASS"})
+		c.nodes["b"].expectLogins(map[string]string{"app edited": "+OK", "app new": "-WRONGPASS"})
+		c.nodes["b"].waitForAlarm(alarmUsersFile, false)
+	})
+}
+
+// R43: the groups of a node share its file.
+func TestNewGroupAdmitsOnlyTheOperatorUntilAnImport(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		first := startThreeNodes(t, withOldFile)
+		addGroup := func() *cluster {
+			return startThreeNodes(t, func(name string, o *Options) {
+				withOldFile(name, o)
+				o.FirstUsers = func() map[string]string {
+					return users.FirstRows(first.disks[name], []string{defaultGroupDir})
+				}
+			})
+		}
+		_, err := first.nodes["a"].changeUser(admin.UserChange{Name: "billing", Rules: []string{"on", ">b"}})
+		requireNoError(t, err)
+		addGroup().nodes["b"].expectLogins(map[string]string{"app old": "+OK"}) // no line is revoked
+
+		revokeOldFile(t, first.nodes["a"])
+		added := addGroup()
+		added.stop("c")
+		added.start("c")
+		for _, m := range added.nodes {
+			m.expectLogins(map[string]string{"app old": "-WRONGPASS", "gone old": "-WRONGPASS", "exporter e": "-WRONGPASS"})
+			m.connect().expect("ACL WHOAMI", "default")
+			m.awaitAlarm(alarmUsersFile, "replctl user import")
+		}
+		// An export does not name gone if its line has left the file of the active.
+		_, err = added.nodes["a"].changeUser(admin.UserChange{
+			Name: "app", Rules: []string{"reset", "on", ">new"}, EvenIfHidden: true,
+		})
+		requireNoError(t, err)
+		for _, m := range added.nodes {
+			m.expectLogins(afterRevocation)
+			m.waitForAlarm(alarmUsersFile, false)
+		}
 	})
 }

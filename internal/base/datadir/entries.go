@@ -129,7 +129,7 @@ var Entries = []Entry{
 	{OfGroup, Seen, Checksummed, Refused, MovedAside, NoValues,
 		"The last known log position of each peer"},
 	{OfGroup, Overrides, Checksummed, Ignored, MovedAside, NoValues,
-		"The users whose lines in the ACL file have no effect; the node learns them again (R43)"},
+		"The users whose lines in the ACL file have no effect, with a hash of each line; the node learns them again (R43)"},
 	{OfGroup, KeptUsers, Checksummed, Refused, Rebuilt, NoValues,
 		"The changes of users that a restore or rollback keeps, until the first active has written them (R43)"},
 	{OfGroup, Token, Directory, Refused, MovedAside, NoValues,

@@ -25,6 +25,15 @@
 // active to ask, and takes the names from its own rows. A log-shipping standby is another cluster
 // with a file of its own, and overrides no line until it is promoted.
 //
+// With each name, a node stores a hash of the line that its file had at that time. While the file
+// has another line for that user, each reload fails and an alarm is raised. A start succeeds,
+// because its failure would lock out all other users. A node that has lost the hashes, as a rebuilt
+// or restored one, cannot recognize an earlier edit, so each reload also warns of overridden lines.
+//
+// Groups may share a file. The first record of a new group is therefore followed by the overrides
+// of the other groups on its active. If the file had one of those lines, the group admits only the
+// operator until its users are imported or changed.
+//
 // # Copies
 //
 // A restore under another name marks the users as copied. An active with client.remove_copied_users

@@ -1,14 +1,21 @@
 package users
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
 	"repld/internal/base/envelope"
+	"repld/internal/kv/layout"
 )
 
 // This file has what a [Holder] knows about the overridden lines of its ACL file. It keeps their
@@ -18,6 +25,30 @@ var overridesMagic = envelope.Magic{'R', 'O', 'V', '1'}
 
 const maxOverridesBytes = 4 << 20
 
+// lines has the overridden names. For each, it has the [fingerprint] of the line that this node's
+// file had when the node learned of the override.
+type lines map[string]string
+
+// noLine is the fingerprint of a user that the file lacks.
+const noLine = "-"
+
+func fingerprint(rules string) string {
+	if rules == "" {
+		return noLine
+	}
+	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(rules)))
+}
+
+func (l lines) names() []string { return slices.Sorted(maps.Keys(l)) }
+
+func (l lines) encode() []byte {
+	var text []byte
+	for _, name := range l.names() {
+		text = fmt.Appendf(text, "%s %s\n", name, l[name])
+	}
+	return envelope.Encode(overridesMagic, 0, text)
+}
+
 func (h *Holder) overridesPath() string { return h.o.FS.PathJoin(h.o.Dir, datadir.Overrides) }
 
 // Recover gives the sessions the overrides that this node knew when it stopped. Call it before
@@ -26,13 +57,14 @@ func (h *Holder) Recover(blank bool) {
 	if !h.o.Enabled {
 		return
 	}
-	names, err := h.readOverrides()
+	known, err := readLines(h.o.FS, h.o.Dir)
 	unknown := false
 	if errors.Is(err, fs.ErrNotExist) {
 		// The node has never learned of an override. A blank one has not asked yet, and the rows of
 		// a restored one may lack later changes.
 		restored, _ := durable.Exists(h.o.FS, h.o.FS.PathJoin(h.o.Dir, datadir.KeptUsers))
 		unknown = blank || restored
+		var names []string
 		names, err = h.storedOverrides()
 		unknown = unknown || names != nil
 	}
@@ -43,17 +75,89 @@ func (h *Holder) Recover(blank bool) {
 		h.o.Sessions.AwaitOverrides()
 		return
 	}
-	h.overridden = names
-	h.o.Sessions.SetOverrides(names)
+	h.overridden = known
+	h.applyOverridesLocked()
 }
 
-func (h *Holder) readOverrides() ([]string, error) {
-	raw, err := durable.ReadFile(h.o.FS, h.overridesPath(), maxOverridesBytes)
+// applyOverridesLocked gives the sessions h.overridden.
+func (h *Holder) applyOverridesLocked() {
+	if h.overridden[awaitsImport] != "" {
+		h.o.Sessions.AwaitOverrides()
+	} else {
+		h.o.Sessions.SetOverrides(h.overridden.names())
+	}
+	_ = h.checkLinesLocked() // it raises the alarm
+}
+
+// CheckLines returns an error if an overridden line of the ACL file is not the one that the node
+// had when it learned of the override. Such an edit may be meant to revoke a password (R43). Call
+// it after each reload, because it also updates the alarm.
+func (h *Holder) CheckLines() error {
+	h.installing.Lock()
+	defer h.installing.Unlock()
+	return h.checkLinesLocked()
+}
+
+func (h *Holder) checkLinesLocked() (err error) {
+	_, present := h.o.Sessions.FileLines()
+	var problems []string
+	for _, name := range slices.Sorted(maps.Keys(present)) {
+		if fingerprint(present[name]) != h.overridden[name] {
+			problems = append(problems, fmt.Sprintf("the edit of %[1]s in client.acl_file has no effect, "+
+				"because the cluster has changed or removed that user: use replctl user rotate, set or add "+
+				"instead, then remove the line and reload; or put the line in force with replctl user "+
+				"remove %[1]s --use-file", name))
+		}
+	}
+	if problems != nil {
+		err = errors.New(strings.Join(problems, "\n"))
+	}
+	if h.overridden[awaitsImport] != "" {
+		problems = append(problems, "only the operator can log in to this new group, because another "+
+			"one has changed or removed users of client.acl_file: run replctl user export FILE --group "+
+			"OTHER, and replctl user import FILE")
+	}
+	h.o.Alarm(strings.Join(problems, ". Also, "))
+	return err
+}
+
+// readLines reads [datadir.Overrides] in the directory of a group.
+func readLines(files vfs.FS, dir string) (lines, error) {
+	raw, err := durable.ReadFile(files, files.PathJoin(dir, datadir.Overrides), maxOverridesBytes)
 	if err != nil {
 		return nil, err
 	}
 	_, text, err := envelope.Decode(overridesMagic, raw)
-	return strings.Fields(string(text)), err
+	l := lines{}
+	for entry := range strings.Lines(string(text)) {
+		name, line, _ := strings.Cut(strings.TrimSpace(entry), " ")
+		l[name] = line
+	}
+	return l, err
+}
+
+// FirstRows returns the rows with which a new group begins. dirs are the directories of this node's
+// other groups with the same ACL file. Their overrides hold in the new group too, because the lines
+// may have revoked passwords (R43). If the file had such a line, the group also awaits an import.
+func FirstRows(files vfs.FS, dirs []string) layout.UserChanges {
+	inherited := overrides{}
+	for _, dir := range dirs {
+		known, err := readLines(files, dir)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // any line may be revoked
+			inherited[awaitsImport] = false
+		}
+		delete(known, awaitsImport)
+		for name, line := range known {
+			inherited[name] = inherited[name] || line != noLine
+			if inherited[name] {
+				inherited[awaitsImport] = false
+			}
+		}
+	}
+	if len(inherited) == 0 {
+		return nil
+	}
+	return layout.UserChanges{layout.OverridesUser: inherited.rules()}
 }
 
 // storedOverrides returns the names in this node's own rows, which may be behind.
@@ -73,17 +177,21 @@ func (h *Holder) setOverridesLocked(names []string) {
 	if !h.o.Enabled {
 		return
 	}
-	if h.unlearned || !slices.Equal(h.overridden, names) {
-		h.overridden, h.unlearned = names, false
-		h.o.Sessions.SetOverrides(names)
+	if h.unlearned || !slices.Equal(h.overridden.names(), names) {
+		inForce, overridden := h.o.Sessions.FileLines()
+		next := lines{}
+		for _, name := range names {
+			next[name] = cmp.Or(h.overridden[name], fingerprint(inForce[name]+overridden[name]))
+		}
+		h.overridden, h.unlearned = next, false
+		h.applyOverridesLocked()
 		h.unsaved = true
 	}
 	if !h.unsaved {
 		return
 	}
-	text := envelope.Encode(overridesMagic, 0, []byte(strings.Join(names, "\n")))
 	// A full disk must not keep a removal from taking effect. The next lease tries again.
-	if err := durable.ReplaceFile(h.o.FS, h.overridesPath(), text); err != nil {
+	if err := durable.ReplaceFile(h.o.FS, h.overridesPath(), h.overridden.encode()); err != nil {
 		h.saveWarning.Do(func() { h.o.Logger.Warn("failed to store the names of the overridden users", "error", err) })
 		return
 	}
@@ -109,7 +217,7 @@ func (h *Holder) followOwnRows() {
 		return
 	}
 	if names, err := h.storedOverrides(); err == nil { // otherwise the state is being replaced
-		names = append(names, h.overridden...)
+		names = append(names, h.overridden.names()...)
 		slices.Sort(names)
 		h.setOverridesLocked(slices.Compact(names))
 	}

@@ -16,6 +16,10 @@ const maxRemembered = 1000
 // removed, and for each whether an ACL file may have defined it before.
 type overrides map[string]bool
 
+// awaitsImport is among the overrides of a new group that admits only the operator; see
+// [FirstRows]. No user can have this name.
+const awaitsImport = layout.OverridesUser
+
 // splitRows returns the users and the overrides in the rows of a state.
 func splitRows(rows map[string]string) (users map[string]string, o overrides) {
 	return layout.UserChanges{}.ApplyTo(rows), layout.ParseOverrides(rows[layout.OverridesUser])

@@ -3,9 +3,12 @@ package daemon
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 
+	"repld/internal/base/datadir"
 	"repld/internal/operate/aclfile"
 	"repld/internal/operate/admin"
+	"repld/internal/operate/config"
 	"repld/internal/redis/acl"
 	"repld/internal/redis/server"
 )
@@ -49,4 +52,18 @@ func (f aclFile) withoutUser(name, rules string, save func(*aclfile.File) error)
 			"and repeat the command", err, name)
 	}
 	return nil
+}
+
+// groupsWithSameACLFile returns the directories of the other groups of a process that have the ACL
+// file of c. A shard has none, because it begins with its cluster, or gets its users by a reshard.
+func groupsWithSameACLFile(process, c *config.Config) (dirs []string) {
+	if c.Sharded() || !c.Client.ReplicatedUsers || c.Client.ACLFile == "" {
+		return nil
+	}
+	for _, other := range process.GroupConfigs() {
+		if other.Group != c.Group && other.Client.ACLFile == c.Client.ACLFile {
+			dirs = append(dirs, filepath.Join(other.Data, datadir.Groups, other.Group))
+		}
+	}
+	return dirs
 }

@@ -14,6 +14,8 @@ import (
 	"repld/failover"
 	"repld/internal/base/certfiles"
 	"repld/internal/base/connlimit"
+	"repld/internal/base/privatefs"
+	"repld/internal/group/users"
 	"repld/internal/node"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
@@ -119,6 +121,8 @@ func (d *daemon) open() (err error) {
 	o.Client.TLS = d.clientTLS != nil
 	if d.siblings != nil {
 		o.Groups = d.siblings.Groups
+		dirs := groupsWithSameACLFile(d.siblings.parent.config, d.config)
+		o.FirstUsers = func() map[string]string { return users.FirstRows(privatefs.Default, dirs) }
 	}
 	if r := d.process.o.Redis; r != nil {
 		r.configure(&o, d.config)

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -343,7 +344,22 @@ func (w *fileWatcher) serveReload(
 	} else if len(w.openGroups()) == 0 {
 		r.Warnings = append(r.Warnings, "the files are valid, but no group runs: see replctl status")
 	}
+	if names := w.overriddenLines(); names != nil {
+		r.Warnings = append(slices.Clip(r.Warnings), "the lines of "+strings.Join(names, ", ")+
+			" in client.acl_file have no effect: only replctl user changes those users")
+	}
 	return r.ReloadResult, r.err
+}
+
+// overriddenLines returns the users of the ACL files that any open group has overridden.
+func (w *fileWatcher) overriddenLines() (names []string) {
+	for _, d := range w.openGroups() {
+		if d.data != nil {
+			names = append(names, d.data.OverriddenLines()...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // withRoutes adds [admin.Reload] to the admin socket, and checks the files before a stop is judged.
