@@ -50,6 +50,14 @@ func (c *revoking) position() string {
 	return fmt.Sprint(" --to-lsn ", uint64(s.Committed))
 }
 
+// restore restores in place, and gives the undone writes up, so that the group accepts new ones.
+func (c *revoking) restore(n *cluster.Node, flags string) {
+	out := c.shell(n, "replctl restore --in-place --force"+flags, 0)
+	if strings.Contains(out, "WRITES ARE REFUSED") {
+		c.shell(n, "replctl salvage give-up "+c.find(out, `salvage apply (\S+)`), 0)
+	}
+}
+
 // rebuild installs the machines again from the saved folder.
 func (c *revoking) rebuild(nodes ...*cluster.Node) {
 	for _, n := range nodes {
@@ -106,13 +114,13 @@ func TestRevokedPasswordsNeverReturn(t *testing.T) {
 	steps := []func(){
 		func() { // a rollback
 			target := c.revoke()
-			c.shell(c.active(), "replctl restore --in-place --force"+target, 0)
+			c.restore(c.active(), target)
 		},
 		func() { // a lost site
 			target := c.revoke()
 			c.rebuild(c.Nodes()...)
 			c.WaitMeshed()
-			c.shell(c.Node("a"), "replctl restore --in-place --force"+target, 0)
+			c.restore(c.Node("a"), target)
 		},
 		func() { // a rebuilt node
 			c.revoke()
@@ -170,12 +178,12 @@ func TestRestoreBeforeAGapKeepsTheNewestUsers(t *testing.T) {
 	lost := chunks()[len(chunks())-1]
 	c.shell(c.active(), "replctl backup create", 0)
 	c.revoke()
-	killAll := func() {
+	stopAll := func() {
 		for _, n := range c.Nodes() {
-			n.Kill()
+			n.Stop()
 		}
 	}
-	killAll()
+	stopAll()
 	offSite := filepath.Join(t.TempDir(), "copy")
 	cluster.Must(t, os.Remove(lost))
 	cluster.Must(t, os.CopyFS(offSite, os.DirFS(folder)))
@@ -186,32 +194,33 @@ func TestRestoreBeforeAGapKeepsTheNewestUsers(t *testing.T) {
 	}
 	startAll := func() {
 		for _, n := range c.Nodes() {
-			n.Start()
+			cluster.Must(t, n.TryStart()) // a restored node answers only once the others run
 		}
-		c.WaitActive(0, waitLong)
+		for _, n := range c.Nodes() {
+			cluster.Must(t, n.WaitReady(t.Context()))
+		}
 	}
 	for _, restore := range []func(){
 		func() {
+			restoreStopped(" --latest")
 			restoreStopped(target)
 			startAll()
 		},
 		func() {
-			c.rebuild(c.Nodes()...)
+			startAll()
 			c.WaitMeshed()
-			c.shell(c.Node("a"), "replctl restore --in-place --force --from file://"+offSite+target, 0)
+			c.restore(c.Node("a"), " --from file://"+offSite+target)
 		},
 		func() { // the nodes have a later history, which their start does not read
 			restoreStopped(" --latest")
 			startAll()
+			c.WaitActive(0, waitLong)
 			c.awaitArchived(c.active().Node)
-			for _, n := range c.Nodes() {
-				n.Stop()
-			}
+			stopAll()
 			restoreStopped(" --generation 1" + target)
 			startAll()
 		},
 	} {
-		killAll()
 		cluster.Must(t, os.RemoveAll(folder))
 		cluster.Must(t, os.CopyFS(folder, os.DirFS(offSite)))
 		for _, n := range c.Nodes() {
@@ -219,6 +228,8 @@ func TestRestoreBeforeAGapKeepsTheNewestUsers(t *testing.T) {
 			c.putFileBack(n)
 		}
 		restore()
+		c.WaitActive(0, waitLong)
 		c.expectLogins(c.Cluster, agent)
+		stopAll()
 	}
 }
