@@ -188,7 +188,8 @@ func TestNewGroupAdmitsOnlyTheOperatorUntilAnImport(t *testing.T) {
 		}
 		_, err := first.nodes["a"].changeUser(admin.UserChange{Name: "billing", Rules: []string{"on", ">b"}})
 		requireNoError(t, err)
-		addGroup().nodes["b"].expectLogins(map[string]string{"app old": "+OK"}) // no line is revoked
+		// No line is revoked yet.
+		addGroup().nodes["b"].expectLogins(map[string]string{"app old": "+OK"})
 
 		revokeOldFile(t, first.nodes["a"])
 		added := addGroup()
