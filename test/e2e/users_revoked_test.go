@@ -50,6 +50,14 @@ func (c *revoking) position() string {
 	return fmt.Sprint(" --to-lsn ", uint64(s.Committed))
 }
 
+// restore restores in place, and gives the undone writes up, so that the group accepts new ones.
+func (c *revoking) restore(n *cluster.Node, flags string) {
+	out := c.shell(n, "replctl restore --in-place --force"+flags, 0)
+	if strings.Contains(out, "WRITES ARE REFUSED") {
+		c.shell(n, "replctl salvage give-up "+c.find(out, `salvage apply (\S+)`), 0)
+	}
+}
+
 // rebuild installs the machines again from the saved folder.
 func (c *revoking) rebuild(nodes ...*cluster.Node) {
 	for _, n := range nodes {
@@ -106,13 +114,13 @@ func TestRevokedPasswordsNeverReturn(t *testing.T) {
 	steps := []func(){
 		func() { // a rollback
 			target := c.revoke()
-			c.shell(c.active(), "replctl restore --in-place --force"+target, 0)
+			c.restore(c.active(), target)
 		},
 		func() { // a lost site
 			target := c.revoke()
 			c.rebuild(c.Nodes()...)
 			c.WaitMeshed()
-			c.shell(c.Node("a"), "replctl restore --in-place --force"+target, 0)
+			c.restore(c.Node("a"), target)
 		},
 		func() { // a rebuilt node
 			c.revoke()
@@ -150,4 +158,78 @@ func TestRevokedPasswordsNeverReturn(t *testing.T) {
 	repeatReplctl(t, next.Node("a"), "reshard", "start", "--from", strings.Join(seeds, ","))
 	repeatReplctl(t, next.Node("a"), "reshard", "cut-over")
 	c.expectLogins(next, agent)
+}
+
+// R43: the site is lost, and the archived log has a gap between the target and the last backup.
+func TestRestoreBeforeAGapKeepsTheNewestUsers(t *testing.T) {
+	testenv.Long(t)
+	t.Parallel()
+	c := &revoking{undoCluster: newUndoCluster(t, harness.Spec{}, harness.Settings{"client.forward_wait": "2s"})}
+	c.savedFile, c.current = read(t, c.InitPath("a", "users.acl")), c.User("app")
+	c.revoked = []harness.User{c.User("report")}
+	agent := c.StartAgent(c.UserFolder("app"))
+	folder := strings.TrimPrefix(c.find(read(t, c.InitPath("a", "repld.yml")), `(file://[^\s"',}]+)`), "file://")
+	chunks := func() []string {
+		paths, err := filepath.Glob(filepath.Join(folder, "*/default/log/*"))
+		cluster.Must(t, err)
+		return paths
+	}
+	target := c.revoke()
+	lost := chunks()[len(chunks())-1]
+	c.shell(c.active(), "replctl backup create", 0)
+	c.revoke()
+	stopAll := func() {
+		for _, n := range c.Nodes() {
+			n.Stop()
+		}
+	}
+	stopAll()
+	offSite := filepath.Join(t.TempDir(), "copy")
+	cluster.Must(t, os.Remove(lost))
+	cluster.Must(t, os.CopyFS(offSite, os.DirFS(folder)))
+	restoreStopped := func(flags string) {
+		for _, n := range c.Nodes() {
+			c.shell(n, "replctl restore "+n.Dir+" --whole-cluster --force"+flags, 0)
+		}
+	}
+	startAll := func() {
+		for _, n := range c.Nodes() {
+			cluster.Must(t, n.TryStart()) // a restored node answers only once the others run
+		}
+		for _, n := range c.Nodes() {
+			cluster.Must(t, n.WaitReady(t.Context()))
+		}
+	}
+	for _, restore := range []func(){
+		func() {
+			restoreStopped(" --latest")
+			restoreStopped(target)
+			startAll()
+		},
+		func() {
+			startAll()
+			c.WaitMeshed()
+			c.restore(c.Node("a"), " --from file://"+offSite+target)
+		},
+		func() { // the nodes have a later history, which their start does not read
+			restoreStopped(" --latest")
+			startAll()
+			c.WaitActive(0, waitLong)
+			c.awaitArchived(c.active().Node)
+			stopAll()
+			restoreStopped(" --generation 1" + target)
+			startAll()
+		},
+	} {
+		cluster.Must(t, os.RemoveAll(folder))
+		cluster.Must(t, os.CopyFS(folder, os.DirFS(offSite)))
+		for _, n := range c.Nodes() {
+			n.Wipe()
+			c.putFileBack(n)
+		}
+		restore()
+		c.WaitActive(0, waitLong)
+		c.expectLogins(c.Cluster, agent)
+		stopAll()
+	}
 }
