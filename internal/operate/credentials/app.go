@@ -2,9 +2,12 @@ package credentials
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"maps"
 	"net"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -37,6 +40,9 @@ func (c *contents) completeApp() error {
 	// An edit often leaves a line end, which a variable or a URL would pass on.
 	password := strings.TrimRight(string(data[setup.PasswordFile]), "\r\n")
 	data[setup.PasswordFile] = []byte(password)
+	if err := c.checkEditedPassword(password); err != nil {
+		return err
+	}
 	host, port := c.Service+"."+c.Namespace+".svc", strconv.Itoa(c.Port)
 	agent := url.URL{Scheme: "redis", User: url.UserPassword(appUser, password), Host: agentAddr}
 	direct := url.URL{Scheme: "rediss", User: agent.User, Host: net.JoinHostPort(host, port)}
@@ -51,6 +57,26 @@ func (c *contents) completeApp() error {
 		data[key] = []byte(value)
 	}
 	data[setup.ConnectionFile] = c.setupCluster().ConnectionSettings(setup.User{Name: appUser}, password)
+	return nil
+}
+
+// checkEditedPassword refuses to publish a new password that the line of [appUser] lacks. One that
+// is already published passes, so that nothing holds up its revocation. Without a line, the user is
+// replicated, and only the nodes know its passwords.
+func (c *contents) checkEditedPassword(password string) error {
+	if published, err := url.Parse(string(c.data[appSecret]["url"])); err == nil {
+		if former, _ := published.User.Password(); former == password {
+			return nil
+		}
+	}
+	hash := fmt.Sprintf("#%x", sha256.Sum256([]byte(password)))
+	givesPassword := func(rule string) bool {
+		return rule == ">"+password || strings.EqualFold(rule, hash)
+	}
+	rules, found := rulesOf(string(c.data[nodesSecret][setup.UsersFile]), appUser)
+	if found && !slices.ContainsFunc(rules, givesPassword) {
+		return c.errUnknownPassword()
+	}
 	return nil
 }
 

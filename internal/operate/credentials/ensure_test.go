@@ -124,6 +124,7 @@ func TestLaterRunsChangeOnlyCertificatesAndAddresses(t *testing.T) {
 		checkWrites(t, r, n, "db/db-0.crt")
 		r.Nodes = append(r.Nodes, setup.Node{Name: "db-1", Host: "db-1.db"})
 		checkWrites(t, r, n, "db-client/connection.env db/db-1.crt db/db-1.key")
+		n.secrets["db"].Data["users.acl"] = []byte("user app on >edited")
 		n.secrets["db-client"].Data["password"] = []byte("edited")
 		checkWrites(t, r, n, "db-client/agent-url db-client/connection.env db-client/url")
 		n.secrets["db-client"].Data["password"] = []byte("edited\n")
@@ -132,6 +133,34 @@ func TestLaterRunsChangeOnlyCertificatesAndAddresses(t *testing.T) {
 		n.unchecked = true
 		checkWrites(t, r, n, "")
 	})
+}
+
+func TestEditedPasswordIsPublishedOnceTheNodesHaveIt(t *testing.T) {
+	const published = "db-client/agent-url db-client/connection.env db-client/url"
+	for _, remedy := range []struct{ users, writes string }{
+		{"user app on >former >edited", published},
+		{setup.ACLLine("app", "edited", "~*"), published},
+		{"# user app on >former", published},
+		{"", ""}, // the former password is put back
+	} {
+		r, n := installed(t)
+		nodes, app := n.secrets["db"].Data, n.secrets["db-client"].Data
+		former := app["password"]
+		app["password"], n.written = []byte("edited"), nil
+		nodes["users.acl"] = append(nodes["users.acl"], "user other on >edited"...)
+		if err := r.Ensure(t.Context()); !errors.Is(err, ErrRefused) || n.written != nil {
+			t.Fatalf("got %v and the writes %v", err, n.written)
+		}
+		if remedy.users == "" {
+			app["password"] = former
+		} else {
+			nodes["users.acl"] = []byte(remedy.users)
+		}
+		checkWrites(t, r, n, remedy.writes)
+
+		nodes["users.acl"] = []byte("user app on >revoked-all-others")
+		checkWrites(t, r, n, "")
+	}
 }
 
 func TestClientSecretIsAFolder(t *testing.T) {

@@ -125,21 +125,27 @@ const operatorRules = "~* %R~repld:log* &* +@all"
 // insecureUsers returns the ACL file for clients that give only a password. They are the user
 // default, who must therefore have no more rights than [appUser].
 func insecureUsers(users, operatorPassword string) (string, error) {
-	var rules []string
-	for line := range strings.Lines(users) {
-		switch words := strings.Fields(line); {
-		case len(words) < 2 || words[0] != "user":
-		case words[1] == appUser:
-			rules = words[2:]
-		case words[1] == "default", words[1] == operatorUser:
+	for _, name := range []string{"default", operatorUser} {
+		if _, found := rulesOf(users, name); found {
 			return "", fmt.Errorf("has the user %s, whom insecureClients defines: remove that line",
-				words[1])
+				name)
 		}
 	}
-	if rules == nil {
+	rules, found := rulesOf(users, appUser)
+	if !found {
 		return "", fmt.Errorf("lacks the user %s, whom insecureClients needs: put that line back",
 			appUser)
 	}
 	return strings.TrimRight(users, "\n") + "\nuser default " + strings.Join(rules, " ") + "\n" +
 		setup.ACLLine(operatorUser, strings.TrimRight(operatorPassword, "\r\n"), operatorRules), nil
+}
+
+// rulesOf returns the rules of a user in the text of an ACL file.
+func rulesOf(users, name string) (rules []string, found bool) {
+	for line := range strings.Lines(users) {
+		if words := strings.Fields(line); len(words) >= 2 && words[0] == "user" && words[1] == name {
+			return words[2:], true
+		}
+	}
+	return nil, false
 }

@@ -44,6 +44,15 @@ func (r *Release) errDerivedEdited() error {
 %[5]s`, r.kubectl(), r.Name, insecureUsersKey, setup.UsersFile, r.repeatSteps())
 }
 
+func (r *Release) errUnknownPassword() error {
+	return fmt.Errorf(`the password in the Secret %[1]s was edited, but the nodes would not `+
+		`accept it. Put the former one back, or add the new one to the line of %[2]s in %[3]s of `+
+		`the Secret %[4]s, as >PASSWORD. If replctl user rotate has set it, that line has no `+
+		`effect: put # before it.
+
+%[5]s`, r.secretName(appSecret), appUser, setup.UsersFile, r.Name, r.repeatSteps())
+}
+
 // remedies says what to do about Secrets that are gone, damaged, or do not belong together.
 func (r *Release) remedies() string {
 	return fmt.Sprintf(`Put back the saved Secrets:
