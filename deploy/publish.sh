@@ -1,11 +1,12 @@
 #!/bin/bash
-# Usage: publish.sh HOST/OWNER/REPOSITORY DIR
-# Pushes the images and the chart that `make release` has put into DIR, for all architectures that
-# are there. Podman and Helm must be logged in. PLAIN_HTTP=true is for a registry without TLS.
+# Usage: publish.sh IMAGE DIR
+# Pushes the images and the chart that `make release PUBLISHED=IMAGE` has put into DIR, for all
+# architectures that are there. It prints NAME@DIGEST for each, to be attested. Podman and Helm must
+# be logged in. PLAIN_HTTP=true is for a registry without TLS.
 #
-#   REPOSITORY:VERSION                        the image
-#   REPOSITORY/redis:VERSION[-unprotected]    the image that takes the place of a Redis image
-#   REPOSITORY/charts/repld:VERSION           the chart, which names the first
+#   IMAGE:VERSION                        the image
+#   IMAGE/redis:VERSION[-unprotected]    the image that takes the place of a Redis image
+#   IMAGE/charts/repld:VERSION           the chart, which is the file in DIR and names the first
 set -euo pipefail
 repository=${1,,} # a registry accepts only lower case
 dir=$2
@@ -18,23 +19,29 @@ fi
 
 tar -C "$work" -xf "$dir"/repld-*.tgz
 version=$(sed -n 's/^appVersion: //p' "$work/repld/Chart.yaml")
+if ! grep -qxF "  repository: $repository" "$work/repld/values.yaml"; then
+	echo "the chart names another image: run make release PUBLISHED=$repository" >&2
+	exit 1
+fi
 
-# push FILE_PREFIX LOCAL_NAME NAME pushes the image LOCAL_NAME of each architecture's file as NAME.
+# push FILE_PREFIX LOCAL_NAME NAME TAG pushes the image LOCAL_NAME of each architecture's file.
 push() {
 	local list=localhost/repld-publish:$$ file
-	podman manifest create "$list"
+	podman manifest create "$list" >&2
 	for file in "$dir/$1-$version"-linux-*.tar; do
-		podman manifest add "$list" "docker-archive:$(realpath "$file"):$2"
+		podman manifest add "$list" "docker-archive:$(realpath "$file"):$2" >&2
 	done
 	# Docker's format keeps the health check.
-	podman manifest push --quiet --all --rm --format v2s2 "${podman_flags[@]}" "$list" "docker://$3"
+	podman manifest push --quiet --all --rm --format v2s2 --digestfile "$work/digest" \
+		"${podman_flags[@]}" "$list" "docker://$3:$4" >&2
+	echo "$3@$(<"$work/digest")"
 }
-push repld-image "localhost/repld:$version" "$repository:$version"
-push repld-redis-image localhost/repld-redis:latest "$repository/redis:$version"
-push repld-redis-image localhost/repld-redis:unprotected "$repository/redis:$version-unprotected"
+push repld-image "localhost/repld:$version" "$repository" "$version"
+push repld-redis-image localhost/repld-redis:latest "$repository/redis" "$version"
+push repld-redis-image localhost/repld-redis:unprotected "$repository/redis" "$version-unprotected"
 
 # The chart is last, so that it never names a missing image.
-sed -i "s|^  repository: localhost/repld\$|  repository: $repository|" "$work/repld/values.yaml"
-grep -qxF "  repository: $repository" "$work/repld/values.yaml"
-helm package "$work/repld" --destination "$work"
-helm push "${helm_flags[@]}" "$work/repld-$version.tgz" "oci://$repository/charts"
+helm push "${helm_flags[@]}" "$dir/repld-$version.tgz" "oci://$repository/charts" 2>&1 |
+	tee "$work/pushed" >&2
+digest=$(grep '^Digest: sha256:' "$work/pushed")
+echo "$repository/charts/repld@${digest#Digest: }"

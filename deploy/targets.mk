@@ -1,6 +1,7 @@
 # The image, the chart, releases and their tests. The main Makefile includes this file.
 
 IMAGE      ?= localhost/repld:$(RELEASE)
+PUBLISHED  ?= localhost/repld
 HELM       := bin/tools/helm@4.2.0/bin/helm
 KUBERNETES := bin/tools/kubernetes@1.34.3/bin/kubelet
 GOLICENSES := bin/tools/go-licenses@2.0.1/bin/go-licenses
@@ -56,7 +57,7 @@ manifest: $(HELM) ## regenerate deploy/kubernetes.yaml from the Helm chart, and 
 	mv bin/kubernetes.yaml deploy/
 
 release: PLATFORM = linux-$(shell go env GOARCH)
-release: $(HELM) ## bin/release: binaries, packages, images, chart, SBOM and checksums for this architecture
+release: $(HELM) ## bin/release: binaries, packages, images, chart, SBOM and checksums for this architecture (PUBLISHED=the image that the chart names)
 	$(if $(DIRTY),$(error a release needs a clean checkout: commit the changes that git status lists))
 	rm -rf bin/release && mkdir -p bin/release
 	$(MAKE) image redis-image sbom VERSION=$(RELEASE) ENGINE=podman
@@ -67,7 +68,7 @@ release: $(HELM) ## bin/release: binaries, packages, images, chart, SBOM and che
 	podman save --quiet --multi-image-archive -o bin/release/repld-redis-image-$(RELEASE)-$(PLATFORM).tar \
 	  localhost/repld-redis:latest localhost/repld-redis:unprotected
 	cp bin/repld.spdx.json bin/release/repld-$(RELEASE)-$(PLATFORM).spdx.json
-	$(HELM) package deploy/helm/repld --destination bin/release
+	PATH="$(CURDIR)/$(dir $(HELM)):$$PATH" deploy/pack-chart.sh $(PUBLISHED) bin/release
 	cp bin/*.deb bin/*.rpm deploy/kubernetes.yaml deploy/compose.yaml bin/release/
 	cd bin/release && sha256sum -- * >../SHA256SUMS && mv ../SHA256SUMS .
 

@@ -7,6 +7,9 @@ on:
 permissions:
   contents: read
 
+env:
+  PUBLISHED: ghcr.io/${{ github.repository }}
+
 jobs:
   build:
     strategy:
@@ -30,7 +33,7 @@ jobs:
           cache: false
       - run: sudo apt-get update && sudo apt-get install --yes podman
       - run: make test
-      - run: make release
+      - run: make release PUBLISHED="$PUBLISHED"
       - uses: actions/upload-artifact@v6
         with:
           name: ${{ matrix.runner }}
@@ -42,7 +45,7 @@ jobs:
     timeout-minutes: 20
     permissions:
       contents: write
-      # Only this job may sign, because it runs none of the code that is being built.
+      # Only a job that runs none of the code that is being built may sign.
       id-token: write
       attestations: write
     steps:
@@ -70,8 +73,11 @@ jobs:
           GH_REPO: ${{ github.repository }}
           CHANGELOG: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}/CHANGELOG.md
         run: |
+          image=${PUBLISHED,,} version=${GITHUB_REF_NAME#v}
+          notes="See the [changelog]($CHANGELOG). The image is \`$image:$version\`,"
+          notes+=" and the chart \`oci://$image/charts/repld:$version\`."
           gh release view "$GITHUB_REF_NAME" ||
-            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See the [changelog]($CHANGELOG)."
+            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "$notes"
           gh release upload "$GITHUB_REF_NAME" --clobber release/* SHA256SUMS
           gh release edit "$GITHUB_REF_NAME" --draft=false
   registry:
@@ -80,16 +86,52 @@ jobs:
     timeout-minutes: 20
     permissions:
       contents: read
+      attestations: read
       packages: write
+    outputs:
+      pushed: ${{ steps.push.outputs.pushed }}
+    env:
+      GH_TOKEN: ${{ github.token }}
     steps:
       - uses: actions/checkout@v5
       - run: sudo apt-get update && sudo apt-get install --yes podman
-      # The runner has Helm.
-      - name: Push the images and the chart
-        env:
-          GH_TOKEN: ${{ github.token }}
+      # The files of a release can be replaced, and the next job signs for what this one pushes.
+      - name: Download the attested files
         run: |
           gh release download "$GITHUB_REF_NAME" --dir built --pattern '*image*.tar' --pattern '*.tgz'
+          for file in built/*; do
+            gh attestation verify "$file" --repo "$GITHUB_REPOSITORY" --source-digest "$GITHUB_SHA"
+          done
+      # The runner has Helm.
+      - name: Push the images and the chart
+        id: push
+        run: |
           podman login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          deploy/publish.sh "ghcr.io/$GITHUB_REPOSITORY" built
+          deploy/publish.sh "$PUBLISHED" built >pushed
+          pushed=$(jq -cRn '[inputs | split("@") | {name: .[0], digest: .[1]}]' pushed)
+          echo "pushed=$pushed" >>"$GITHUB_OUTPUT"
+  attest-registry:
+    needs: registry
+    strategy:
+      fail-fast: false
+      matrix:
+        subject: ${{ fromJSON(needs.registry.outputs.pushed) }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: read
+      packages: write
+      id-token: write
+      attestations: write
+    steps:
+      # The action reads Docker's logins.
+      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+        env:
+          GH_TOKEN: ${{ github.token }}
+      - uses: actions/attest@v4
+        with:
+          subject-name: ${{ matrix.subject.name }}
+          subject-digest: ${{ matrix.subject.digest }}
+          push-to-registry: true
+          create-storage-record: false # only an organization has those

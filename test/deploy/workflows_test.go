@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // GitHub has retired Node 20, on which the older versions of its actions run.
@@ -36,5 +38,30 @@ func TestEveryReleasedFileIsAttestedFirst(t *testing.T) {
 	match := steps.FindStringSubmatch(workflow)
 	if match == nil || !slices.Equal(strings.Fields(match[1]), strings.Fields(match[2])) {
 		t.Errorf("the attested and the uploaded files differ: %q", match)
+	}
+}
+
+// The files are checked before they are pushed, what is pushed is attested, and no job that can
+// sign has the repository's code.
+func TestRegistryIsAttested(t *testing.T) {
+	text := read(t, "../../.github/workflows/release.yml")
+	order := regexp.MustCompile(`(?s)gh attestation verify .*deploy/publish.sh .*` +
+		`fromJSON\(needs.registry.outputs.pushed\).*uses: actions/attest@.*push-to-registry: true`)
+	if !order.MatchString(text) {
+		t.Errorf("the workflow does not match %s", order)
+	}
+	var workflow struct {
+		Jobs map[string]struct {
+			Permissions map[string]string
+			Steps       []struct{ Uses string }
+		}
+	}
+	must(t, yaml.Unmarshal([]byte(text), &workflow))
+	for name, job := range workflow.Jobs {
+		for _, step := range job.Steps {
+			if job.Permissions["id-token"] != "" && strings.HasPrefix(step.Uses, "actions/checkout") {
+				t.Errorf("the job %s can sign, and checks out the code", name)
+			}
+		}
 	}
 }
