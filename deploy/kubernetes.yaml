@@ -73,7 +73,6 @@ kind: Role
 metadata: {name: repld-updater}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: ["repld"]}
-  - {apiGroups: [apps], resources: [statefulsets/status], verbs: [patch], resourceNames: ["repld"]}
   - {apiGroups: [""], resources: [pods], verbs: [get, delete], resourceNames: ["repld-0","repld-1","repld-2"]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: ["repld-0","repld-1","repld-2"]}
 ---
@@ -147,8 +146,8 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          command: [/usr/bin/replctl, pod-update, --chart, "514a2ffceca5ed78", repld]
-          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+          command: [/usr/bin/replctl, pod-update, --chart, "258b01262016556c", repld]
+          resources: {"limits":{"memory":"128Mi"},"requests":{"cpu":"10m","memory":"32Mi"}}
           readinessProbe: {httpGet: {path: /readyz, port: 7680}, periodSeconds: 2, failureThreshold: 1}
 
 ---
@@ -157,13 +156,13 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: repld
-  annotations: {checksum/chart: "514a2ffceca5ed78"}
+  annotations: {checksum/chart: "258b01262016556c"}
 spec:
   serviceName: repld
   replicas: 3
   podManagementPolicy: Parallel # the first pod cannot become ready alone
   # Kubernetes would replace a pod even while another voter is down, so it replaces none.
-  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 1000}} # repld-updater does
+  updateStrategy: {type: OnDelete}
   selector: {matchLabels: {app: repld}}
   template:
     metadata:
@@ -244,7 +243,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           command: [/usr/bin/replctl, pod-role, --watch, "http://127.0.0.1:7680/active"]
-          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+          resources: {"limits":{"memory":"128Mi"},"requests":{"cpu":"10m","memory":"32Mi"}}
       volumes:
         - {name: run, emptyDir: {medium: Memory}}
         - {name: tmp, emptyDir: {}}

@@ -65,7 +65,7 @@ func TestChartValues(t *testing.T) {
 		"kind: PodMonitor":                1,
 		"kind: Role\nmetadata":            1, // the updater's
 		"secretName: old-login":           1,
-		`identity/use: "true"`:            2,
+		`identity/use: "true"`:            3,
 		"role-arn":                        1,
 		"key_file: /secret/archive-k":     1,
 		"name: db-forward":                1,
@@ -77,9 +77,12 @@ func TestChartValues(t *testing.T) {
 		}
 	}
 	for set, want := range map[string]string{
-		"replicas=2":        "three voters",
-		"replica=5":         "not allowed",
-		"sharding.shards=2": "set sharding.firstNodes",
+		"replicas=2":                "three voters",
+		"userId=0":                  "userId",
+		"userId=auto,groupId=7":     "remove groupId",
+		"extraVolumes[0].name=data": "another name",
+		"replica=5":                 "not allowed",
+		"sharding.shards=2":         "set sharding.firstNodes",
 		"sharding.shards=2,sharding.firstNodes=4":                                        "cannot be less than",
 		"sharding.shards=2,config.groups[0].name=orders":                                 "remove it or config.groups",
 		"forwardService=true,sharding.shards=2,sharding.firstNodes=3":                    "forwardService needs",
@@ -188,11 +191,7 @@ func TestGeneratedCredentialsFollowTheValues(t *testing.T) {
 }
 
 func TestMistakesOfADependentChart(t *testing.T) {
-	need(t, "helm")
-	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS(chart+"/../counter")))
-	must(t, os.RemoveAll(dir+"/charts"))
-	must(t, os.CopyFS(dir+"/charts/repld", os.DirFS(chart)))
+	dir := copyExample(t)
 	_, sidecar, _ := strings.Cut(run(t, "helm", "template", dir), "- name: repld-agent")
 	if sidecar, _, _ = strings.Cut(sidecar, "containers:"); !strings.Contains(sidecar, "runAsUser: 10001") {
 		t.Errorf("the sidecar takes the user of its pod:%s", sidecar)
@@ -205,7 +204,7 @@ func TestMistakesOfADependentChart(t *testing.T) {
 	}
 	check("needs fullnameOverride", "--set", "repld.fullnameOverride=")
 	check("not allowed", "--set", "credentials.renewal=a")
-	for _, name := range []string{"agent", "agentVolume", "clientSecret", "saveCommand"} {
+	for _, name := range []string{"agent", "agentVolume", "clientSecret", "saveCommand", "podLabels"} {
 		must(t, os.WriteFile(dir+"/templates/wrong.yaml", []byte(`{{ include "repld.`+name+`" . }}`), 0o600))
 		check("pass .Subcharts.repld")
 	}

@@ -82,11 +82,17 @@ func until(t *testing.T, f func() error) {
 // documented returns the first shell block under a heading of a page in docs/operating.
 func documented(t *testing.T, page, heading string) string {
 	t.Helper()
+	return documentedBlock(t, page, heading, "sh")
+}
+
+// documentedBlock is [documented] for a block of any language.
+func documentedBlock(t *testing.T, page, heading, language string) string {
+	t.Helper()
 	_, section, _ := strings.Cut(read(t, "../../docs/operating/"+page), "## "+heading+"\n")
-	_, block, _ := strings.Cut(section, "```sh\n")
+	_, block, _ := strings.Cut(section, "```"+language+"\n")
 	script, _, ok := strings.Cut(block, "```")
 	if !ok {
-		t.Fatalf("%s has no shell block under %q", page, heading)
+		t.Fatalf("%s has no %s block under %q", page, language, heading)
 	}
 	return script
 }

@@ -97,6 +97,7 @@ func TestCompose(t *testing.T) {
 					t.Fatalf("volumes are left: %s", left)
 				}
 				shell(t, dir, documented(t, "containers.md", "Restore"))
+				restoreArchive(t, "podman", "exec", container("a"), "replctl")
 			})
 			w.verify(t, "a restore of all volumes")
 		})
@@ -114,6 +115,14 @@ func activeNode(t *testing.T, name string, args ...string) string {
 		t.Fatalf("the status names no active: %s", out)
 	}
 	return status.Active
+}
+
+// restoreArchive restores empty nodes that have the names of the lost ones. The arguments are as
+// for activeNode.
+func restoreArchive(t *testing.T, name string, args ...string) {
+	t.Helper()
+	eventually(t, name, append(args, "restore", "--in-place", "--latest", "--take-over")...)
+	run(t, name, append(args, "wait", "--nodes")...)
 }
 
 // awaitArchive waits until the active has archived its log. The arguments are as for activeNode.

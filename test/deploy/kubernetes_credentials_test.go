@@ -147,6 +147,7 @@ func testGeneratedCredentials(t *testing.T) {
 		awaitArchive(t, "kubectl", "exec", "db-0", "--", "replctl")
 		shell(t, dir, uninstall+"kubectl delete pvc,secrets --all")
 		shell(t, dir, documented(t, "kubernetes.md", "Restore"))
+		restoreArchive(t, "kubectl", "exec", "db-0", "--", "replctl")
 	})
 	unchanged("a restore into an empty cluster")
 }

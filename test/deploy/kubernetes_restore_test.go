@@ -3,6 +3,7 @@
 package deploy
 
 import (
+	"crypto/tls"
 	"net"
 	"net/http/httptest"
 	"strings"
@@ -28,17 +29,21 @@ func testRestore(t *testing.T) {
 
 	w.PauseDuring(func() {
 		awaitArchive(t, "kubectl", "exec", "db-0", "--", "replctl")
-		shell(t, dir, `helm get values db -o yaml >values.yaml; helm uninstall db
+		shell(t, dir, `helm get values db -o yaml >db-values.yaml; helm uninstall db
 			kubectl delete pods --all --now; kubectl delete pvc --all; kubectl delete secret db`)
-		shell(t, dir, documented(t, ownSecretPage, "Restore"))
+		secret := documented(t, ownSecretPage, "Restore")
+		_, start, _ := strings.Cut(documented(t, "kubernetes.md", "Restore"), "\n")
+		shell(t, dir, secret+start)
+		restoreArchive(t, "kubectl", "exec", "db-0", "--", "replctl")
 	})
 	w.verify(t, "a restore of all volumes")
 	run(t, "kill", "-KILL", podPID(t, activeNode(t, "kubectl", "exec", "db-0", "--", "replctl")))
 	w.verify(t, "killing the restored active")
 }
 
-// serveBucket serves an empty bucket on the control plane, and returns its URL.
-func serveBucket(t *testing.T) string {
+// serveBucket serves an empty bucket on the control plane, and returns its URL. It uses TLS if it
+// has a certificate.
+func serveBucket(t *testing.T, certs ...tls.Certificate) string {
 	objects := s3mem.New()
 	must(t, objects.CreateBucket("backups"))
 	server := httptest.NewUnstartedServer(gofakes3.New(objects).Server())
@@ -46,7 +51,13 @@ func serveBucket(t *testing.T) string {
 	var err error
 	server.Listener, err = net.Listen("tcp", "10.80.0.254:0")
 	must(t, err)
-	server.Start()
 	t.Cleanup(server.Close)
-	return "s3://backups?region=us-east-1&insecure=true&endpoint=" + server.Listener.Addr().String()
+	url := "s3://backups?region=us-east-1&endpoint=" + server.Listener.Addr().String()
+	if len(certs) == 0 {
+		server.Start()
+		return url + "&insecure=true"
+	}
+	server.TLS = &tls.Config{Certificates: certs}
+	server.StartTLS()
+	return url
 }

@@ -32,6 +32,8 @@ func TestKubernetes(t *testing.T) {
 			"kubectl apply --dry-run=server --validate=strict --warnings-as-errors -f -")
 
 		t.Run("example chart", testExampleChart)
+		t.Run("shared cluster", testSharedCluster)
+		t.Run("shared cluster with a sidecar", testSharedSidecar)
 		t.Run("generated credentials", testGeneratedCredentials)
 		t.Run("generate after an installation", testGenerateLater)
 		t.Run("insecure clients", testInsecureClients)

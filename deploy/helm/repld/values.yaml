@@ -32,8 +32,18 @@ storage:
   size: 20Gi           # to raise it, see "Grow the volumes" in the manual
   className: ""        # default: the default StorageClass
 
-resources:
+resources:             # of a data node
   requests: {cpu: 250m, memory: 512Mi}
+helperResources:       # of the Job, the updater, and a data node's containers claim and role-label
+  requests: {cpu: 10m, memory: 32Mi}
+  limits: {memory: 128Mi}
+agentResources:        # of the sidecar repld.agent
+  requests: {cpu: 50m, memory: 64Mi}
+  limits: {memory: 512Mi}
+
+# The user of all containers. Keep it after the installation, because it owns the data.
+userId: 10001          # auto: the platform assigns the user and the fsGroup, as OpenShift does
+groupId: ""            # default: userId
 
 # Further settings of repld.yml, like {state: {cache: 1GiB}} or a list of groups. The witness gets
 # those in witness-settings.yaml.
@@ -65,7 +75,7 @@ serviceAccount:
 # The Deployment RELEASE-updater, which replaces outdated pods without a loss of quorum.
 updater:
   enabled: true        # false: a pod is updated only when you delete it
-  imageTag: ""         # default: image.tag
+  imageTag: ""         # default: image.tag; a version below the chart's is replaced by the chart's
 
 # Nodes that replctl node remove has removed. Lowering replicas is refused for any other.
 removedNodes: []
@@ -89,8 +99,12 @@ antiAffinity:
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+
+# For all pods: the nodes, the Job, the updater, and one with the sidecar repld.agent.
 podAnnotations: {}
 podLabels: {}
+extraVolumes: []       # like [{name: ca, configMap: {name: ca}}]; create those before the release
+extraVolumeMounts: []  # in all of the chart's containers, like [{name: ca, mountPath: /etc/pki/tls/certs}]
 
 disruptionBudget: true # evict at most one pod at a time
 activeService: true    # the Service RELEASE-active, for which the data nodes may patch their pods

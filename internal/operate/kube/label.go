@@ -4,8 +4,10 @@
 package kube
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 )
@@ -20,10 +22,17 @@ type Pod struct {
 	Name    string
 }
 
-// CurrentPod returns the pod of this process.
+// CurrentPod returns the pod of this process. Kubernetes promises a valid certificate of the API
+// server only for the address in the environment, so the name of its Service is a last resort.
 func CurrentPod() (Pod, error) {
+	host := cmp.Or(os.Getenv("KUBERNETES_SERVICE_HOST"), "kubernetes.default.svc")
+	port := cmp.Or(os.Getenv("KUBERNETES_SERVICE_PORT"), "443")
 	name, err := os.Hostname()
-	return Pod{API: "https://kubernetes.default.svc", Account: "/var/run/secrets/kubernetes.io/serviceaccount", Name: name}, err
+	return Pod{
+		API:     "https://" + net.JoinHostPort(host, port),
+		Account: "/var/run/secrets/kubernetes.io/serviceaccount",
+		Name:    name,
+	}, err
 }
 
 // SetRoleLabel sets the label. It needs permission to patch the pod.

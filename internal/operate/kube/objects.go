@@ -18,10 +18,13 @@ type metadata struct {
 
 type statefulSet struct {
 	Metadata metadata
-	Spec     struct{ Replicas int }
-	Status   struct {
-		ObservedGeneration              int64
-		CurrentRevision, UpdateRevision string
+	Spec     struct {
+		Replicas       int
+		UpdateStrategy struct{ Type string }
+	}
+	Status struct {
+		ObservedGeneration int64
+		UpdateRevision     string
 	}
 }
 

@@ -34,6 +34,8 @@ END
 daemon etcd --data-dir etcd
 daemon kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address 10.80.0.254 \
 	--tls-cert-file api.crt --tls-private-key-file api.key --token-auth-file tokens.csv \
+	--feature-gates MutatingAdmissionPolicy=true \
+	--runtime-config admissionregistration.k8s.io/v1beta1=true \
 	--authorization-mode RBAC --service-cluster-ip-range 10.82.0.0/24 \
 	--service-account-issuer https://kubernetes.default.svc --service-account-key-file api.key \
 	--service-account-signing-key-file api.key --kubelet-preferred-address-types InternalIP

@@ -5,7 +5,11 @@ spec:
   selector: {matchLabels: {app: {{ .Release.Name }}}}
   template:
     metadata:
-      labels: {app: {{ .Release.Name }}}
+      labels:
+        app: {{ .Release.Name }}
+        {{- include "repld.podLabels" .Subcharts.repld | nindent 8 }}
+      annotations:
+        {{- include "repld.podAnnotations" .Subcharts.repld | nindent 8 }}
     spec:
       automountServiceAccountToken: false
       initContainers:
@@ -18,9 +22,10 @@ spec:
             - name: REDISCLI_AUTH
               valueFrom:
                 secretKeyRef: {name: {{ include "repld.clientSecret" .Subcharts.repld }}, key: password}
+          resources: {requests: {cpu: 10m, memory: 16Mi}, limits: {cpu: 100m, memory: 64Mi}}
           securityContext:
             runAsNonRoot: true
-            runAsUser: 999
+            {{- include "repld.user" .Subcharts.repld | nindent 12 }}
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
             seccompProfile: {type: RuntimeDefault}

@@ -59,6 +59,7 @@
 
 {{/*
 The following templates are also for a chart that depends on this one. It passes .Subcharts.repld.
+So are repld.podLabels, repld.podAnnotations and repld.user.
 */}}
 
 {{/* The name of the application's Secret. */}}
@@ -80,19 +81,22 @@ start once it has reached the active, and stop before it does.
 - name: repld-agent
   {{- include "repld.container" (dict "root" .) | nindent 2 }}
     runAsNonRoot: true
-    runAsUser: 10001 # not that of the pod, which may be root
-    runAsGroup: 10001
+    {{- /* Not the user of the pod, which may be root. */}}
+    {{- with include "repld.user" . }}{{ nindent 4 . }}{{ end }}
     seccompProfile: {type: RuntimeDefault}
   restartPolicy: Always
   args: [agent, --from, /repld-client, --listen, "127.0.0.1:6379", --http, ":7681"]
-  resources: {requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 512Mi}}
+  resources: {{ toJson $added.agentResources }}
   startupProbe: {httpGet: {path: /readyz, port: 7681}, periodSeconds: 1, failureThreshold: 3600}
-  volumeMounts: [{name: repld-client, mountPath: /repld-client, readOnly: true}]
+  volumeMounts:
+    - {name: repld-client, mountPath: /repld-client, readOnly: true}
+    {{- with $.Values.extraVolumeMounts }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}
 
-{{/* The entry that repld.agent needs in the volumes of its pod. */}}
+{{/* The entries that repld.agent needs in the volumes of its pod. */}}
 {{- define "repld.agentVolume" -}}
 - {name: repld-client, secret: {secretName: {{ include "repld.clientSecret" . }}}}
+{{- with $.Values.extraVolumes }}{{ toYaml . | nindent 0 }}{{ end }}
 {{- end }}
 
 {{/* The command that saves what a restore needs. If it fails, the former files remain. */}}

@@ -59,6 +59,11 @@ credentials.generate turns that on.
 {{- if and $defaults.credentials.generate (not $defaults.sharding.shards) }}
 {{- $_ := set $defaults "forwardService" true }}
 {{- end }}
+{{- $resources := dict "helperResources" (list "10m" "32Mi" "128Mi") "agentResources" (list "50m" "64Mi" "512Mi") }}
+{{- range $key, $sizes := $resources }}
+{{- $default := dict "requests" (dict "cpu" (index $sizes 0) "memory" (index $sizes 1)) "limits" (dict "memory" (index $sizes 2)) }}
+{{- $_ := set $defaults $key (mergeOverwrite $default (index $.Values $key | default dict | deepCopy)) }}
+{{- end }}
 {{- toYaml $defaults }}
 {{- end }}
 
@@ -78,14 +83,66 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
+{{/* The user and the group in a securityContext, unless the platform assigns them. */}}
+{{- define "repld.user" -}}
+{{- $user := .Values.userId | default 10001 }}
+{{- if ne (toString $user) "auto" -}}
+runAsUser: {{ int64 $user }}
+runAsGroup: {{ .Values.groupId | default $user | int64 }}
+{{- else if .Values.groupId }}
+{{- fail "with userId=auto, the platform also assigns the group: remove groupId" }}
+{{- end }}
+{{- end }}
+
+{{/* The entries of podLabels, without those by which the chart selects its pods. */}}
+{{- define "repld.podLabels" -}}
+{{- include "repld.checkScope" . }}
+{{- include "repld.strings" (omit (.Values.podLabels | default dict) "app" "app.kubernetes.io/name" "app.kubernetes.io/instance") }}
+{{- end }}
+
+{{/* The entries of podAnnotations. */}}
+{{- define "repld.podAnnotations" -}}
+{{- include "repld.checkScope" . }}
+{{- include "repld.strings" .Values.podAnnotations }}
+{{- end }}
+
+{{/* The entries of a map, with each value as a string. */}}
+{{- define "repld.strings" -}}
+{{- $strings := dict }}
+{{- range $name, $value := . }}{{ $_ := set $strings $name (toString $value) }}{{ end }}
+{{- with $strings }}{{ toYaml . }}{{ end }}
+{{- end }}
+
+{{/* Refuses a volume with a name that a pod already has. Kubernetes would ignore one named data. */}}
+{{- define "repld.checkVolumes" -}}
+{{- range .Values.extraVolumes }}
+{{- if has .name (list "data" "run" "tmp" "config" "reshard" "account" "archive-key" "secret" "repld-client") }}
+{{- fail (printf "the chart has a volume named %s: give yours another name in extraVolumes" .name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+The tag of the updater's image. An updater that is older than the chart may need other rights or
+another update strategy, and would then replace no pod.
+*/}}
+{{- define "repld.updaterTag" -}}
+{{- $tag := (include "repld.added" . | fromYaml).updater.imageTag | default .Values.image.tag | default "" }}
+{{- $number := `^v?(0|[1-9]\d*)\.(0|[1-9]\d*)\.(0|[1-9]\d*)` }}
+{{- $given := regexFind $number $tag }}
+{{- $own := regexFind $number .Chart.AppVersion }}
+{{- if and $given $own (semverCompare (print "<" $own) $given) }}{{ .Chart.AppVersion }}{{ else }}{{ $tag }}{{ end }}
+{{- end }}
+
 {{/* The fields that all pods share. */}}
 {{- define "repld.pod" -}}
 enableServiceLinks: false # repld would read the REPLD_ variables of Services as settings
 securityContext:
   runAsNonRoot: true
-  runAsUser: 10001
-  runAsGroup: 10001
-  fsGroup: 10001
+  {{- with include "repld.user" . }}
+  {{- nindent 2 . }}
+  fsGroup: {{ (fromYaml .).runAsGroup | int64 }}
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 {{- with .Values.image.pullSecrets }}

@@ -52,7 +52,13 @@ spec:
   ttlSecondsAfterFinished: 600 # so that a later kubectl apply runs it again
   template:
     metadata:
-      labels: {app: {{ trunc 63 $name }}}
+      labels:
+        app: {{ trunc 63 $name }}
+        {{- with include "repld.podLabels" $ }}{{ nindent 8 . }}{{ end }}
+      {{- with include "repld.podAnnotations" $ }}
+      annotations:
+        {{- nindent 8 . }}
+      {{- end }}
     spec:
       serviceAccountName: {{ $name }}
       restartPolicy: Never
@@ -91,9 +97,13 @@ spec:
             - --renewal={{ . }}
             {{- end }}
           terminationMessagePolicy: FallbackToLogsOnError
-          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
-          volumeMounts: [{name: tmp, mountPath: /tmp}]
-      volumes: [{name: tmp, emptyDir: {medium: Memory}}] # the authority's key reaches no disk
+          resources: {{ toJson $added.helperResources }}
+          volumeMounts:
+            - {name: tmp, mountPath: /tmp}
+            {{- with $.Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      volumes:
+        - {name: tmp, emptyDir: {medium: Memory}} # the authority's key reaches no disk
+        {{- with $.Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

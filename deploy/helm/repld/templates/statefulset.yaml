@@ -6,6 +6,7 @@
 {{- include "repld.checkCopies" . }}
 {{- include "repld.checkRemovals" . }}
 {{- include "repld.checkChanges" . }}
+{{- include "repld.checkVolumes" . }}
 {{- range $role, $set := include "repld.sets" . | fromYaml }}
 {{- $data := eq $role "data" }}
 {{- $labelsItself := and $data (include "repld.hasActiveService" $) }}
@@ -20,11 +21,7 @@ spec:
   replicas: {{ $set.replicas }}
   podManagementPolicy: Parallel # the first pod cannot become ready alone
   # Kubernetes would replace a pod even while another voter is down, so it replaces none.
-  {{- if and $data $added.updater.enabled }}
-  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 1000}} # {{ include "repld.name" $ }}-updater does
-  {{- else }}
   updateStrategy: {type: OnDelete}
-  {{- end }}
   selector: {matchLabels: {app: {{ $set.name }}}}
   template:
     metadata:
@@ -32,15 +29,11 @@ spec:
         app: {{ $set.name }}
         app.kubernetes.io/name: repld
         app.kubernetes.io/instance: {{ include "repld.name" $ }}
-        {{- range $name, $value := omit ($values.podLabels | default dict) "app" "app.kubernetes.io/name" "app.kubernetes.io/instance" }}
-        {{ $name }}: {{ quote $value }}
-        {{- end }}
+        {{- with include "repld.podLabels" $ }}{{ nindent 8 . }}{{ end }}
       annotations:
         kubectl.kubernetes.io/default-container: repld
         checksum/config: {{ include "repld.config" (dict "root" $ "role" $role) | sha256sum }}
-        {{- with $values.podAnnotations }}
-        {{- toYaml . | nindent 8 }}
-        {{- end }}
+        {{- with include "repld.podAnnotations" $ }}{{ nindent 8 . }}{{ end }}
     spec:
       {{- if $data }}
       serviceAccountName: {{ include "repld.serviceAccount" $ }}
@@ -69,11 +62,12 @@ spec:
           {{- include "repld.container" (dict "root" $) | nindent 10 }}
           command: [/usr/bin/replctl, pod-claim, {{ quote $set.name }}, /secret/ca.crt, /var/lib/repld]
           terminationMessagePolicy: FallbackToLogsOnError
-          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+          resources: {{ toJson $added.helperResources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/repld}
             - {name: secret, subPath: ca.crt, mountPath: /secret/ca.crt}
             - {name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount}
+            {{- with $.Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       {{- end }}
       containers:
         - name: repld
@@ -140,11 +134,15 @@ spec:
             {{- range $files }}
             - {name: secret, subPath: {{ . }}, mountPath: /secret/{{ . }}}
             {{- end }}
+            {{- with $.Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         {{- if $labelsItself }}
         - name: role-label
           {{- include "repld.container" (dict "root" $) | nindent 10 }}
           command: [/usr/bin/replctl, pod-role, --watch, "http://127.0.0.1:7680/active"]
-          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+          resources: {{ toJson $added.helperResources }}
+          {{- with $.Values.extraVolumeMounts }}
+          volumeMounts: {{ toJson . }}
+          {{- end }}
         {{- end }}
       volumes:
         - {name: run, emptyDir: {medium: Memory}}
@@ -183,6 +181,7 @@ spec:
               {{- range $files }}
               - {key: {{ . }}, path: {{ . }}}
               {{- end }}
+        {{- with $.Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -1,5 +1,5 @@
-{{- $updater := (include "repld.added" . | fromYaml).updater }}
-{{- if $updater.enabled }}
+{{- $added := include "repld.added" . | fromYaml }}
+{{- if $added.updater.enabled }}
 {{- $name := printf "%s-updater" (include "repld.name" $) }}
 {{- $sets := list }}
 {{- $pods := list }}
@@ -16,7 +16,6 @@ kind: Role
 metadata: {name: {{ $name }}}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], verbs: [get], resourceNames: {{ toJson $sets }}}
-  - {apiGroups: [apps], resources: [statefulsets/status], verbs: [patch], resourceNames: {{ toJson $sets }}}
   - {apiGroups: [""], resources: [pods], verbs: [get, delete], resourceNames: {{ toJson $pods }}}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create], resourceNames: {{ toJson $pods }}}
 ---
@@ -40,13 +39,24 @@ spec:
         app: {{ $name }}
         app.kubernetes.io/name: repld-updater # not a node, and outside the disruption budget
         app.kubernetes.io/instance: {{ include "repld.name" $ }}
+        {{- with include "repld.podLabels" $ }}{{ nindent 8 . }}{{ end }}
+      {{- with include "repld.podAnnotations" $ }}
+      annotations:
+        {{- nindent 8 . }}
+      {{- end }}
     spec:
       serviceAccountName: {{ $name }}
       {{- include "repld.pod" . | nindent 6 }}
       containers:
         - name: updater
-          {{- include "repld.container" (dict "root" . "tag" $updater.imageTag) | nindent 10 }}
+          {{- include "repld.container" (dict "root" . "tag" (include "repld.updaterTag" .)) | nindent 10 }}
           command: [/usr/bin/replctl, pod-update, --chart, {{ include "repld.checksum" . }}, {{ join ", " $sets }}]
-          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+          resources: {{ toJson $added.helperResources }}
           readinessProbe: {httpGet: {path: /readyz, port: 7680}, periodSeconds: 2, failureThreshold: 1}
+          {{- with $.Values.extraVolumeMounts }}
+          volumeMounts: {{ toJson . }}
+          {{- end }}
+      {{- with .Values.extraVolumes }}
+      volumes: {{ toJson . }}
+      {{- end }}
 {{- end }}
