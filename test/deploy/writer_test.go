@@ -34,7 +34,7 @@ func appOptions(t *testing.T, dir string) *redis.UniversalOptions {
 		Password:    strings.TrimSpace(read(t, dir+"password")),
 		TLSConfig:   config,
 		ReadTimeout: time.Second,
-		// As docs/applications.md advises. Otherwise the client waits for a deleted pod.
+		// As docs/operating/clients.md advises. Otherwise the client waits for a deleted pod.
 		Dialer:        dialer.DialContext,
 		DialerRetries: 1,
 	}

@@ -15,8 +15,8 @@ import (
 	"repld/test/support/testenv"
 )
 
-// TestExamples runs examples/README.md and docs/applications.md on a cluster made by init, with
-// the socket of a standby. The examples are built in a module outside the repository. It then
+// TestExamples runs examples/README.md and docs/operating/clients.md on a cluster made by init,
+// with the socket of a standby. The examples are built in a module outside the repository. It then
 // kills the active under the job queue.
 func TestExamples(t *testing.T) {
 	t.Parallel()
@@ -35,7 +35,9 @@ sed -i 's|=/run/repld/client.sock|=%s.%s.client|' shop/users/app/connection.env
 ln -s %q repld; cp -r repld/examples app; cd app; go mod init example.com/app
 app=$PWD active_pid=%d`, s.dir, standby, source, s.nodes[active].PID())}
 
-	blocks := slices.DeleteFunc(shellBlocks(t, "docs/applications.md"), shellBlock.usesAgent)
+	blocks := slices.DeleteFunc(shellBlocks(t, "docs/operating/clients.md"), func(b shellBlock) bool {
+		return strings.Contains(b.commands, "systemctl") // the machine has no systemd
+	})
 	for i, b := range blocks {
 		if strings.HasPrefix(b.commands, "go ") {
 			blocks[i].commands = "cd $app\n" + b.commands
@@ -61,14 +63,11 @@ diff <(seq 500) <(cli LRANGE jobs:done 0 -1 | cut -d' ' -f1 | sort -n)
 echo "unfinished: $(cli EXISTS jobs:pending jobs:running:worker-{1,2})"
 kill $first; kill $second # both are still running
 `}))
-	want := []string{"OK", s.hosts[active], s.ports["client-port"], "hello", "a is ready"}
+	want := []string{s.hosts[active], s.ports["client-port"], "OK", "hello"}
 	for n := range 8 {
 		want = append(want, fmt.Sprint("visits: ", n+1))
 	}
 	requireInOrder(t, out, append(want, "unfinished: 0")...)
-	if !strings.Contains(strings.Join(out, ""), "\n1\n") {
-		t.Error("the node for the tests of an application has not counted the visit")
-	}
 }
 
 // awaitFailoverReady waits until a standby would take over from the active.

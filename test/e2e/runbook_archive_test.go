@@ -25,7 +25,7 @@ var archiveRunbooks = []runbook{
 		b.do("replctl backup create")
 		b.finish()
 	}},
-	{"restore-as", append(in(restorePage, "Under another name"), in(casesPage, "Make a staging copy")...), func(s *site) {
+	{"restore-as", in(casesPage, "Under another name", "Make a staging copy"), func(s *site) {
 		a, b := s.start("abc", quickArchive)
 		page := s.section("Under another name")
 		lsn := a.find(a.do("replctl backup create"), `LSN (\d+)`)

@@ -36,7 +36,7 @@ var promotionRunbooks = []runbook{
 		s.startInitialized("abc")
 		promoteSurvivor(s)
 	}},
-	{"standby-of-pair", in("emergency.md", "Two nodes without a witness"), func(s *site) {
+	{"standby-of-pair", in("witness.md", "Two nodes without a witness"), func(s *site) {
 		a, b := s.start("ab")
 		page := s.section("Two nodes without a witness")
 		kill(b)

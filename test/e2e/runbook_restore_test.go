@@ -23,8 +23,8 @@ const (
 )
 
 var restoreRunbooks = []runbook{
-	{"undo-flush", in(restorePage, "Find the time of the mistake", "Roll the cluster back",
-		"Salvage the later writes"), undoFlush},
+	{"undo-flush", append(in(restorePage, "Find the time of the mistake"),
+		in(casesPage, "Roll the cluster back", "Salvage the later writes")...), undoFlush},
 	{"restore-keys", in(restorePage, "Undo a mistake"), restoreKeys},
 	{"empty-machines", in(restorePage, "Restore empty machines"), restoreEmptyMachines},
 	{"without-member", in(rulesReference, "Without a member"), restoreWithoutMember},
@@ -51,6 +51,12 @@ func restoreKeys(s *site) {
 	b.find(b.expect(page.next(manualKeyPlan, b.find(plan, `(--after \d+ .*)`)), 3), `differs +0 +"visits"`)
 	a.redis("GET kept", "1")
 	a.redis("GET visits", "1")
+
+	a.redis("SET cart:1 apples", "OK")
+	a.redis("DEL cart:1", "1")
+	plan = b.do(page.says("replctl restore --keys 'cart:*' --before 'DEL cart:*' --plan"))
+	b.do(b.find(plan, `run:\s+(replctl restore .*)`))
+	a.redis("GET cart:1", "apples")
 	a.finish()
 }
 

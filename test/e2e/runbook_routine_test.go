@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,7 +17,7 @@ const maintenancePage = "maintenance.md"
 var routineRunbooks = []runbook{
 	{"routine", slices.Concat(
 		in("latency.md", "High latency", "Write latency", "Hot keys"),
-		in("users.md", "A leaked password", "Change the operator's password"),
+		in("users.md", "Rotating a password", "Change the operator's password"),
 		in(maintenancePage, "Restart a node", "If drain keeps waiting", "Move to a larger disk"),
 		in("members.md", "Change an address"),
 	), func(s *site) {
@@ -24,7 +25,7 @@ var routineRunbooks = []runbook{
 		a.redis("DEL kept", "1")
 		b.do("replctl restore --keys kept --before 'DEL kept'")
 		findLatency(a)
-		replaceLeakedPassword(a)
+		rotatePassword(a)
 		changeOperatorPassword(a)
 		restartNode(b)
 		changeAddress(a, b)
@@ -45,12 +46,19 @@ func findLatency(active *host) {
 	active.do(s.section("Hot keys").next() + " --duration 100ms")
 }
 
-func replaceLeakedPassword(a *host) {
-	leaked := a.do("cat shop/users/app/password")
-	a.doRest(a.site.section("A leaked password"))
-	for _, h := range a.site.each("abc") {
-		h.find(h.do(clientCLI+"AUTH app "+leaked), "WRONGPASS")
-		h.redis("AUTH app "+a.do("cat shop/users/app/password"), "OK")
+// rotatePassword takes the steps in their usual order, and then in that for a leaked password.
+func rotatePassword(a *host) {
+	page := a.site.section("Rotating a password")
+	add, updateFolder, finish := page.next(), page.next(), page.next()
+	for i, steps := range [][]string{{add, updateFolder, finish}, {add, finish + " --force", updateFolder}} {
+		former := a.do("cat shop/users/app/password")
+		for _, step := range steps {
+			a.do(strings.ReplaceAll(step, "new.password", fmt.Sprint(i, ".password")))
+		}
+		for _, h := range a.site.each("abc") {
+			h.find(h.do(clientCLI+"AUTH app "+former), "WRONGPASS")
+			h.redis("AUTH app "+a.do("cat shop/users/app/password"), "OK")
+		}
 	}
 }
 

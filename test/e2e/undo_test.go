@@ -72,7 +72,7 @@ func TestUndoFlushOfShards(t *testing.T) {
 	}
 	fill("undone")
 	var page *section
-	for _, s := range sections(t, restorePage) {
+	for _, s := range sections(t, casesPage) {
 		if strings.HasSuffix(s.name, "#Roll the cluster back") {
 			page = s
 		}

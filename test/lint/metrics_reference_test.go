@@ -16,7 +16,7 @@ Each node serves these on ~/metrics~ at its ~admin.http~ address, with the usual
 metrics. The recommended [alerts](alerts.md) are based on them. A metric is absent while its
 feature is not in use.
 
-An [agent](../operating/clients.md#the-agent) serves the ~repld_agent_~ metrics at its ~--http~
+An [agent](agent.md#monitoring) serves the ~repld_agent_~ metrics at its ~--http~
 address. They have no labels.
 
 The others have the labels ~cluster~ and ~node~, and ~group~ if the node has several groups.

@@ -33,7 +33,10 @@ func main() {
 func run(config, listen string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	node, err := server.Start(ctx, server.Options{ConfigFile: config})
+	running, stopNode := context.WithCancel(context.Background())
+	defer stopNode()
+	ignoreSignals := context.AfterFunc(ctx, stopNode) // the start may wait for other nodes
+	node, err := server.Start(running, server.Options{ConfigFile: config})
 	if err != nil {
 		return err
 	}
@@ -43,22 +46,37 @@ func run(config, listen string) error {
 	}
 	store, err := client.New(options)
 	if err != nil {
-		stop()
+		stopNode()
 		return errors.Join(err, node.Wait())
 	}
 	defer store.Close()
 
+	// From here on, requests need the node, so it must stop after them.
+	ignoreSignals()
 	web := &http.Server{Addr: listen, Handler: visits(store), ReadTimeout: 10 * time.Second}
 	ended := make(chan error, 1)
 	go func() {
-		ended <- web.ListenAndServe()
-		stop()
+		ended <- serve(ctx, web)
+		stopNode()
 	}()
-	err = errors.Join(node.Wait(), web.Close())
-	if webErr := <-ended; !errors.Is(webErr, http.ErrServerClosed) {
-		return errors.Join(err, webErr)
+	return errors.Join(node.Wait(), web.Close(), <-ended)
+}
+
+// serve runs web until it fails or is closed, or until ctx ends and its requests are answered.
+func serve(ctx context.Context, web *http.Server) error {
+	ended := make(chan error, 1)
+	go func() { ended <- web.ListenAndServe() }()
+	select {
+	case err := <-ended:
+		if errors.Is(err, http.ErrServerClosed) {
+			return nil
+		}
+		return err
+	case <-ctx.Done():
+		drain, cancel := context.WithTimeout(context.Background(), 15*time.Second)
+		defer cancel()
+		return web.Shutdown(drain)
 	}
-	return err
 }
 
 // visits counts each PUT /visits/ID once, even if it is repeated on another copy. GET /visits
