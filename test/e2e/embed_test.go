@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -87,6 +89,10 @@ func TestEmbeddedCopiesKeepAnExactCount(t *testing.T) {
 		standby.Start()
 	})
 
+	_, standby = hot()
+	v.stopDuringVisit(standby)
+	standby.Start()
+
 	// The lagged standby takes over just before a mistake, which deletes the count.
 	active, _ := hot()
 	cluster.Must(t, active.Redis().Del(t.Context(), "visits").Err())
@@ -125,6 +131,32 @@ func (v *visitors) during(fault func()) {
 	if got := v.request(ctx, http.MethodGet, "/visits"); got != strconv.FormatInt(v.sent.Load(), 10) {
 		v.t.Fatalf("the count is %q after %d visits", got, v.sent.Load())
 	}
+}
+
+// stopDuringVisit sends SIGTERM to a copy while a visit waits for its node, and expects an answer.
+func (v *visitors) stopDuringVisit(n *cluster.Node) {
+	ctx, url := v.t.Context(), "http://"+v.addrs[n.Name]
+	cluster.Must(v.t, n.Redis().Do(ctx, "CLIENT", "PAUSE", 60_000, "WRITE").Err())
+	answered := make(chan error, 1)
+	go func() {
+		_, err := callExample(ctx, http.MethodPut, fmt.Sprint(url, "/visits/", v.sent.Add(1)))
+		answered <- err
+	}()
+	cluster.Until(v.t, time.Minute, func() error {
+		if !strings.Contains(n.Redis().Info(ctx, "clients").Val(), "blocked_clients:1") {
+			return errors.New("the visit has not reached the node")
+		}
+		return nil
+	})
+	cluster.Must(v.t, n.Process().Signal(syscall.SIGTERM))
+	cluster.Until(v.t, time.Minute, func() error {
+		if _, err := callExample(ctx, http.MethodGet, url); !errors.Is(err, syscall.ECONNREFUSED) {
+			return errors.New("the copy still accepts requests")
+		}
+		return nil
+	})
+	cluster.Must(v.t, n.Redis().Do(ctx, "CLIENT", "UNPAUSE").Err())
+	cluster.Must(v.t, errors.Join(<-answered, n.Process().WaitSuccess(time.Minute)))
 }
 
 // visit sends a new visit twice, as a browser may.
