@@ -12,8 +12,19 @@ import (
 // Memory returns the bytes of memory that this process may use: those of the machine, or the lowest
 // limit of its cgroups. It returns 0 if that is unknown.
 func Memory() int64 {
-	root := os.DirFS("/")
-	return limitByCgroups(root, limitByMeminfo(root, physicalMemory()))
+	return limitByCgroups(os.DirFS("/"), MachineMemory())
+}
+
+// MachineMemory returns the bytes of memory of the machine, or 0 if that is unknown.
+func MachineMemory() int64 { return limitByMeminfo(os.DirFS("/"), physicalMemory()) }
+
+// ResidentMemory returns the current and peak resident set size of this process in bytes, of which
+// the Go heap is the smaller part. It returns 0 if /proc is unavailable.
+func ResidentMemory() (now, peak uint64) {
+	status, _ := os.ReadFile("/proc/self/status")
+	nowKiB, _ := findNumber(status, "VmRSS:")
+	peakKiB, _ := findNumber(status, "VmHWM:")
+	return uint64(nowKiB) << 10, uint64(peakKiB) << 10
 }
 
 // limitByMeminfo lowers limit to the total in /proc/meminfo. In LXC, nothing else may show the
@@ -25,9 +36,14 @@ func limitByMeminfo(root fs.FS, limit int64) int64 {
 	return limit
 }
 
-// readNumber returns the positive number that follows label at the start of a line.
+// readNumber is [findNumber] in a file.
 func readNumber(root fs.FS, file, label string) (n int64, ok bool) {
 	text, _ := fs.ReadFile(root, file) // a missing file sets no limit
+	return findNumber(text, label)
+}
+
+// findNumber returns the positive number that follows label at the start of a line.
+func findNumber(text []byte, label string) (n int64, ok bool) {
 	for line := range strings.Lines(string(text)) {
 		if rest, found := strings.CutPrefix(line, label); found {
 			word, _, _ := strings.Cut(strings.TrimSpace(rest), " ")

@@ -48,3 +48,12 @@ func TestMeminfoLowersTheMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestFindNumberReadsStatus(t *testing.T) {
+	status := []byte("Name:\tVmRSS: 1\nVmHWM:\t    2048 kB\nVmRSS:\t    1024 kB\n")
+	for label, want := range map[string]int64{"VmRSS:": 1024, "VmHWM:": 2048, "VmSwap:": 0} {
+		if got, _ := findNumber(status, label); got != want {
+			t.Errorf("%s is %d, want %d", label, got, want)
+		}
+	}
+}

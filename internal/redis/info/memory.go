@@ -1,40 +1,15 @@
 package info
 
 import (
-	"fmt"
 	"runtime/metrics"
+	"sync"
 
-	"github.com/prometheus/procfs"
-
+	"repld/internal/base/platform"
 	"repld/internal/redis/commands"
 )
 
-// ResidentMemory returns the current and peak resident set size in bytes, of which the Go heap is
-// the smaller part. It returns 0 if /proc is unavailable.
-func ResidentMemory() (now, peak uint64) {
-	p, err := procfs.Self()
-	if err != nil {
-		return 0, 0
-	}
-	s, err := p.NewStatus()
-	if err != nil {
-		return 0, 0
-	}
-	return s.VmRSS, s.VmHWM
-}
-
-// totalMemory returns the host's memory in bytes, or 0 if /proc is unavailable.
-func totalMemory() uint64 {
-	fs, err := procfs.NewDefaultFS()
-	if err != nil {
-		return 0
-	}
-	m, err := fs.Meminfo()
-	if err != nil || m.MemTotalBytes == nil {
-		return 0
-	}
-	return *m.MemTotalBytes
-}
+// machineMemory is read once, as in Redis.
+var machineMemory = sync.OnceValue(platform.MachineMemory)
 
 // heapUsage describes the Go heap in bytes. Each number includes the one before it.
 type heapUsage struct {
@@ -58,22 +33,22 @@ func ratio(a, b uint64) float64 { return float64(a) / float64(max(b, 1)) }
 
 // writeBytes writes a field, and the same with a unit.
 func (t *replyBuilder) writeBytes(name string, bytes uint64) {
-	human := fmt.Sprintf("%dB", bytes)
-	for i, unit := range "KMGTP" {
-		if size := uint64(1) << (10 * (i + 1)); bytes >= size {
-			human = fmt.Sprintf("%.2f%c", ratio(bytes, size), unit)
+	const units = "KMGTP"
+	t.linef("%s:%d", name, bytes)
+	for i := len(units); i > 0; i-- {
+		if size := uint64(1) << (10 * i); bytes >= size {
+			t.linef("%s_human:%.2f%c", name, ratio(bytes, size), units[i-1])
+			return
 		}
 	}
-	t.linef("%s:%d", name, bytes)
-	t.linef("%s_human:%s", name, human)
+	t.linef("%s_human:%dB", name, bytes)
 }
 
 // usedMemory returns what clients compare with maxmemory: the size of the data if that is reported,
 // and otherwise the resident memory. The peak of the data is the highest that was reported.
-func (f Sources) usedMemory() (used, peak uint64, dataset int64) {
+func (f Sources) usedMemory(resident, residentPeak uint64) (used, peak uint64, dataset int64) {
 	if limit, _ := f.Status.MaxMemory(0); limit == 0 {
-		used, peak = ResidentMemory()
-		return used, peak, f.Status.DiskBytes
+		return resident, residentPeak, f.Status.DiskBytes
 	}
 	dataset = max(f.Status.Size().Bytes, 0)
 	used = uint64(dataset)
@@ -86,8 +61,8 @@ func (f Sources) usedMemory() (used, peak uint64, dataset int64) {
 }
 
 func (t *replyBuilder) memory() {
-	used, peak, dataset := t.usedMemory()
-	resident, _ := ResidentMemory()
+	resident, residentPeak := platform.ResidentMemory()
+	used, peak, dataset := t.usedMemory(resident, residentPeak)
 	heap, scripts, clients := readHeapUsage(), t.c.Shared.Scripts.Usage(), t.clientSums()
 	t.linef("# Memory")
 	t.writeBytes("used_memory", used)
@@ -98,7 +73,7 @@ func (t *replyBuilder) memory() {
 	t.linef("allocator_allocated:%d", heap.allocated)
 	t.linef("allocator_active:%d", heap.active)
 	t.linef("allocator_resident:%d", heap.resident)
-	t.writeBytes("total_system_memory", totalMemory())
+	t.writeBytes("total_system_memory", uint64(machineMemory()))
 	t.writeBytes("used_memory_lua", uint64(scripts.Lua))
 	t.writeBytes("used_memory_vm_total", uint64(scripts.Lua+scripts.LuaLibraries))
 	t.linef("used_memory_scripts_eval:%d", scripts.Scripts)
@@ -138,7 +113,7 @@ func WriteMemoryStats(c *commands.Call, f Sources) error {
 	if err != nil {
 		return err
 	}
-	used, peak, dataset := f.usedMemory()
+	used, peak, dataset := f.usedMemory(platform.ResidentMemory())
 	var keys, bytesPerKey int64
 	for _, n := range counts {
 		keys += n

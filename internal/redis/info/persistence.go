@@ -60,6 +60,6 @@ func WithOwnSaves(reply []byte, s saves.Status) []byte {
 	}
 	var own replyBuilder
 	own.writeSaves(s)
-	text = text[:from+1] + own.String() + text[to+1:]
+	text = text[:from+1] + string(own.text) + text[to+1:]
 	return fmt.Appendf(nil, "%c%d\r\n%s", reply[0], len(text)-len("\r\n"), text)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"repld/internal/base/chunkpool"
 	"repld/internal/base/membudget"
 	"repld/internal/kv"
 	"repld/internal/redis/acl"
@@ -69,17 +70,25 @@ type Sources struct {
 
 // replyBuilder builds the reply to INFO.
 type replyBuilder struct {
-	strings.Builder
 	Sources
-	c   *commands.Call
-	st  *backend.Status
-	now time.Time
+	text []byte
+	c    *commands.Call
+	st   *backend.Status
+	now  time.Time
 	// Each of these is computed once, if a section needs it.
 	details    func() backend.Details
 	clientSums func() clientSums
 }
 
-func (t *replyBuilder) linef(format string, args ...any) { fmt.Fprintf(t, format+"\r\n", args...) }
+func (t *replyBuilder) linef(format string, args ...any) {
+	t.text = append(fmt.Appendf(t.text, format, args...), "\r\n"...)
+}
+
+// usualLength is enough for the default sections.
+const usualLength = 8 << 10
+
+// executable is looked up once, as in Redis.
+var executable = sync.OnceValues(os.Executable)
 
 // WriteReply implements INFO [section ...]. It writes the fields that clients, redis_exporter and
 // its dashboards read. Redis fields that have no meaning here are omitted rather than invented.
@@ -96,18 +105,19 @@ func WriteReply(c *commands.Call, f Sources) error {
 			names = append(names, name)
 		}
 	}
-	t := &replyBuilder{c: c, Sources: f, st: f.Status, now: c.Now}
+	t := &replyBuilder{c: c, Sources: f, st: f.Status, now: c.Now, text: chunkpool.Get(usualLength)}
 	t.details = sync.OnceValue(f.Status.Local.Details)
 	t.clientSums = sync.OnceValue(func() clientSums { return sumClients(f.Clients()) })
 	for _, section := range sections {
 		if all || def && !section.extra || slices.Contains(names, section.name) {
-			if t.Len() > 0 {
-				t.WriteString("\r\n")
+			if len(t.text) > 0 {
+				t.linef("")
 			}
 			section.write(t)
 		}
 	}
-	c.W.Verbatim("txt", t.String())
+	c.W.Verbatim("txt", string(t.text))
+	chunkpool.Put(t.text)
 	return nil
 }
 
@@ -128,7 +138,7 @@ func (t *replyBuilder) server() {
 	t.linef("uptime_in_seconds:%d", up)
 	t.linef("uptime_in_days:%d", up/86400)
 	t.linef("hz:10") // how often expired keys are looked for
-	if path, err := os.Executable(); err == nil {
+	if path, err := executable(); err == nil {
 		t.linef("executable:%s", path)
 	}
 }
