@@ -40,6 +40,9 @@
 // owners/ holds an archived log with a result of REPLD.ONCE that names its user, and the record of
 // its restore with the rows of users, for TestResultOwnerAndUserRows.
 //
+// fingerprints/ holds a node's overridden names with the hash of each line, and the record of a
+// restore with the newest users, for TestFingerprintsAndNewestUsers.
+//
 // reshard/ holds three clusters with the marks, the cursor and the node file of a finished and an
 // unfinished reshard, for TestGoldenReshard.
 //

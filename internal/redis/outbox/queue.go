@@ -54,8 +54,8 @@ type Queue struct {
 // Conn is the connection of a [Queue].
 type Conn interface {
 	io.WriteCloser
-	// TryWrite writes a prefix of b without blocking, and returns its length. If that is not all, the
-	// next write begins with the rest, and reports any error. Only a [Flusher] calls it.
+	// TryWrite writes a prefix of b without blocking, and returns its length. If that is not all,
+	// the next write begins with the rest, and reports any error. Only a [Flusher] calls it.
 	TryWrite(b []byte) int
 	// Queues returns what the kernel holds for the connection.
 	Queues() sockio.Queues
