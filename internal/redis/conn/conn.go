@@ -299,8 +299,13 @@ func (c *Conn) ensureOutQueue() {
 			o.Logger.Warn("client disconnected: it is not reading its replies",
 				"client", c.client.ID, "unsent", unsent, "limit", o.MaxOutputBytes)
 		}
-		target := queueTarget{c.conn, c}
-		c.outQueue = outbox.New(target, c.session.OutputCharge().Account(), o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
+		var flusher *outbox.Flusher
+		if c.loop != nil {
+			flusher = &c.loop.flusher
+		}
+		account := c.session.OutputCharge().Account()
+		c.outQueue = outbox.New(
+			newQueueTarget(c), flusher, account, o.MaxOutputBytes, o.WriteTimeout, onSent, onDrop)
 		c.client.SetOutputQueue(c.outQueue)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"repld/internal/base/aligntick"
 	"repld/internal/base/sockio"
 	"repld/internal/redis/ending"
+	"repld/internal/redis/outbox"
 )
 
 // eventLoop serves many connections with two goroutines. One reads and executes requests, and
@@ -17,6 +18,8 @@ type eventLoop struct {
 	sched *Scheduler
 	poll  *sockio.Poller
 	wake  chan struct{} // capacity 1: something was posted
+	// flusher sends the output queues of the connections, such as the messages for subscribers.
+	flusher outbox.Flusher
 
 	mu struct {
 		sync.Mutex

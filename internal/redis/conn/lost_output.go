@@ -35,10 +35,48 @@ func (c *Conn) loseOutput(err error) (goesOn bool) {
 type queueTarget struct {
 	net.Conn
 	c *Conn
+
+	// The write of TryWrite. The function is created once, so that it does not allocate.
+	unsent []byte
+	send   func(fd uintptr) bool
+}
+
+func newQueueTarget(c *Conn) *queueTarget {
+	t := &queueTarget{Conn: c.conn, c: c}
+	t.send = func(fd uintptr) bool {
+		n, _ := sockio.Send(fd, t.unsent) // Write meets an error again, unless it has passed
+		t.unsent = t.unsent[n:]
+		return true
+	}
+	return t
+}
+
+// TryWrite implements outbox.Conn, for a connection that has an event loop.
+func (t *queueTarget) TryWrite(b []byte) int {
+	c := t.c
+	if !c.end.Allows(ending.Reply) {
+		return 0 // Write discards it
+	}
+	if c.tls == nil {
+		return t.trySend(b)
+	}
+	records, err := c.tls.Encrypt(b)
+	if err != nil {
+		return 0
+	}
+	return c.tls.Sent(t.trySend(records))
+}
+
+func (t *queueTarget) trySend(b []byte) int {
+	t.unsent = b
+	_ = t.c.raw.Write(t.send) // fails only before it sends anything
+	n := len(b) - len(t.unsent)
+	t.unsent = nil
+	return n
 }
 
 // Write implements [net.Conn].
-func (t queueTarget) Write(b []byte) (int, error) {
+func (t *queueTarget) Write(b []byte) (int, error) {
 	if t.c.end.Allows(ending.Reply) {
 		if n, err := t.Conn.Write(b); err != nil && !t.c.loseOutput(err) {
 			return n, err
@@ -48,4 +86,4 @@ func (t queueTarget) Write(b []byte) (int, error) {
 }
 
 // Queues implements outbox.Conn.
-func (t queueTarget) Queues() sockio.Queues { return t.c.presence.Queues() }
+func (t *queueTarget) Queues() sockio.Queues { return t.c.presence.Queues() }

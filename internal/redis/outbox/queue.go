@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,13 +24,14 @@ import (
 // the first unsent chunk, and [membudget.Account.MayRunAhead] decides when it ends.
 type Queue struct {
 	conn       Conn
+	flusher    *Flusher // may be nil
 	account    *membudget.Account
 	limit      int           // MaxOutputBytes
 	timeout    time.Duration // WriteTimeout
 	onSent     func(n int)
 	onDrop     func(unsent int) // called when a slow client is disconnected
 	LastInput  atomic.Int64     // when the client last sent data, unix ns
-	sender     sync.WaitGroup   // the sending goroutine, which runs while replies are queued
+	sender     sync.WaitGroup   // counts 1 while the flusher or a goroutine sends the queue
 	progressed chan struct{}    // capacity 1: something was sent, or nothing more will be
 
 	mu struct {
@@ -41,6 +43,7 @@ type Queue struct {
 		bytes   int              // total unsent bytes
 		ahead   int              // unsent bytes above which requests must wait
 		sending bool
+		waits   bool // sendLoop is the sender, so since counts
 		failed  bool
 		watch   *time.Timer
 		since   time.Time     // when the client was last seen to read
@@ -51,6 +54,9 @@ type Queue struct {
 // Conn is the connection of a [Queue].
 type Conn interface {
 	io.WriteCloser
+	// TryWrite writes a prefix of b without blocking, and returns its length. If that is not all,
+	// the next write begins with the rest, and reports any error. Only a [Flusher] calls it.
+	TryWrite(b []byte) int
 	// Queues returns what the kernel holds for the connection.
 	Queues() sockio.Queues
 }
@@ -72,9 +78,13 @@ const (
 	checksPerTimeout = 4
 )
 
-// New returns an empty queue that charges its memory to account, which may be nil.
-func New(conn Conn, account *membudget.Account, limit int, timeout time.Duration, sent, late func(n int)) *Queue {
+// New returns an empty queue that charges its memory to account. That and flusher may be nil.
+func New(
+	conn Conn, flusher *Flusher, account *membudget.Account,
+	limit int, timeout time.Duration, sent, late func(n int),
+) *Queue {
 	u := &Queue{conn: conn, limit: limit, timeout: timeout, onSent: sent, onDrop: late, progressed: make(chan struct{}, 1)}
+	u.flusher = flusher
 	u.account = account
 	u.mu.charge = account.NewCharge(membudget.Output)
 	u.mu.ahead = min(initialBufferLimit, limit)
@@ -143,14 +153,77 @@ func (u *Queue) appendLocked(c chunk) {
 		u.account.SetAhead(true)
 	}
 	u.chargeLocked(cap(c.buf))
-	if !u.mu.sending && !u.mu.failed {
-		u.mu.sending, u.mu.since = true, time.Now()
-		if u.mu.watch == nil {
-			u.mu.watch = time.AfterFunc(u.timeout/checksPerTimeout, u.closeIfOverdue)
-		} else {
-			u.mu.watch.Reset(u.timeout / checksPerTimeout)
-		}
-		u.sender.Go(u.sendLoop)
+	if u.mu.sending || u.mu.failed {
+		return
+	}
+	u.mu.sending = true
+	u.sender.Add(1)
+	if u.flusher != nil && cap(c.buf) <= maxFlushed {
+		u.flusher.add(u)
+	} else {
+		u.startSendLoopLocked()
+	}
+}
+
+// startSendLoopLocked leaves the queue to a goroutine that may wait for the client.
+func (u *Queue) startSendLoopLocked() {
+	u.mu.waits, u.mu.since = true, time.Now()
+	if u.mu.watch == nil {
+		u.mu.watch = time.AfterFunc(u.timeout/checksPerTimeout, u.closeIfOverdue)
+	} else {
+		u.mu.watch.Reset(u.timeout / checksPerTimeout)
+	}
+	go u.sendLoop()
+}
+
+// endIfDoneLocked ends the sending if nothing more can be sent, and reports whether it has.
+func (u *Queue) endIfDoneLocked() bool {
+	if len(u.mu.queue) > 0 && !u.mu.failed {
+		return false
+	}
+	u.mu.sending, u.mu.waits = false, false
+	u.mu.queue = nil
+	u.account.SetAhead(false)
+	u.chargeLocked(-u.mu.memory)
+	u.signal()
+	u.sender.Done()
+	return true
+}
+
+// takeLocked removes the first chunk. [Queue.Add] therefore cannot extend it while it is sent.
+func (u *Queue) takeLocked() chunk {
+	c := u.mu.queue[0]
+	u.mu.queue[0] = chunk{} // do not keep a possibly large chunk alive
+	u.mu.queue = u.mu.queue[1:]
+	return c
+}
+
+// flush sends what the socket takes of the first chunk at once, and leaves the rest of the queue to
+// sendLoop.
+func (u *Queue) flush() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.endIfDoneLocked() {
+		return
+	}
+	c := u.takeLocked()
+	u.mu.Unlock() // a publisher must not wait for a system call
+	n := u.conn.TryWrite(c.buf[c.from:])
+	u.onSent(n)
+	u.mu.Lock()
+	u.mu.bytes -= n
+	if n > 0 {
+		u.recordReadLocked()
+	}
+	if c.from += n; c.from < len(c.buf) {
+		u.mu.queue = slices.Insert(u.mu.queue, 0, c)
+	} else {
+		chunkpool.Put(c.buf)
+		u.chargeLocked(-cap(c.buf))
+	}
+	if !u.endIfDoneLocked() {
+		u.signal()
+		u.startSendLoopLocked()
 	}
 }
 
@@ -179,21 +252,14 @@ func (u *Queue) Push(b []byte) {
 func (u *Queue) sendLoop() {
 	for {
 		u.mu.Lock()
-		if len(u.mu.queue) == 0 || u.mu.failed {
-			u.mu.sending = false
-			u.mu.queue = nil
-			u.account.SetAhead(false)
-			u.chargeLocked(-u.mu.memory)
+		if u.endIfDoneLocked() {
 			u.mu.watch.Stop()
 			u.mu.Unlock()
-			u.signal()
 			return
 		}
-		c := u.mu.queue[0]
-		b := c.buf[c.from:]
-		u.mu.queue[0] = chunk{} // do not keep a possibly large chunk alive
-		u.mu.queue = u.mu.queue[1:]
+		c := u.takeLocked()
 		u.mu.Unlock()
+		b := c.buf[c.from:]
 		end := largevalue.BeginProcessing(len(b))
 		for rest := b; len(rest) > 0; {
 			// Write in chunks so that progress is visible.
@@ -259,7 +325,7 @@ func (u *Queue) closeIfOverdue() {
 func (u *Queue) isOverdue() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if !u.mu.sending || u.mu.failed {
+	if !u.mu.waits || u.mu.failed {
 		return false
 	}
 	u.observeSocketLocked()

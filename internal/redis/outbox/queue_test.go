@@ -15,6 +15,8 @@ type drainingConn struct {
 	until time.Time
 }
 
+func (drainingConn) TryWrite([]byte) int { return 0 }
+
 func (c drainingConn) Queues() sockio.Queues {
 	return sockio.Queues{Unacknowledged: max(int(time.Until(c.until).Milliseconds()), 0)}
 }
@@ -24,7 +26,7 @@ func TestSlowReaderIsHeldBackAndKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, far := net.Pipe()
 		conn := drainingConn{far, time.Now().Add(time.Minute)}
-		q := New(conn, nil, 1<<30, 10*time.Second, func(int) {}, func(int) {})
+		q := New(conn, nil, nil, 1<<30, 10*time.Second, func(int) {}, func(int) {})
 		q.Add(make([]byte, 2*initialBufferLimit+1))
 		if ok := q.WaitForCapacity(time.Time{}); !ok || time.Now().Before(conn.until) {
 			t.Errorf("connected: %t, %v before the client stops reading", ok, time.Until(conn.until))

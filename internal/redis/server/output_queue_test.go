@@ -7,11 +7,13 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -188,5 +190,27 @@ func TestNoViewIsOpenDuringFlush(t *testing.T) {
 	}
 	if flushes < 100 {
 		t.Errorf("the replies were sent in %d parts", flushes)
+	}
+}
+
+// The socket fills in the middle of a message, or of its TLS record.
+func TestLateSubscriberGetsEveryMessage(t *testing.T) {
+	_, kinds := dialers(t, Options{Backend: newFake(t)})
+	for name, connect := range kinds {
+		const messages = 600
+		payload := func(i int) string { return strings.Repeat(strconv.Itoa(1000+i), 5000) }
+		subscriber, publisher := connect(), connect()
+		subscriber.do("SUBSCRIBE " + name)
+		for i := range messages {
+			publisher.send(encode("PUBLISH", name, payload(i)))
+			if got := publisher.reply(); got != ":1" {
+				t.Fatalf("%s: PUBLISH %d returns %s", name, i, got)
+			}
+		}
+		for i := range messages {
+			if got := subscriber.reply(); got != fmt.Sprintf(`["message" %q %q]`, name, payload(i)) {
+				t.Fatalf("%s: message %d is %.50s", name, i, got)
+			}
+		}
 	}
 }
