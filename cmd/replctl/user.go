@@ -232,8 +232,14 @@ func (a *app) changeUsers(ctx context.Context, groups []admin.Group, done string
 	wantsFile := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.FromFile || c.UseFile })
 	// A silent node goes on obeying its line until it reaches an active.
 	overrides := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.Delete || c.FromFile })
+	usesFile := slices.ContainsFunc(changes, func(c admin.UserChange) bool { return c.UseFile })
 	degraded := false
 	for i, r := range results {
+		for j := range r.Nodes {
+			if usesFile {
+				r.Nodes[j].InFile = nil // as it was asked for
+			}
+		}
 		o := groupChange{Group: groups[i].Name, Changed: append([]string{}, r.Changed...), Warnings: nodeWarnings(r.Nodes)}
 		degraded = degraded || (!wantsFile && o.Warnings != nil) || (overrides && len(r.Silent) > 0)
 		for _, node := range r.Silent {

@@ -69,6 +69,12 @@ func (w *Appender) Others(ctx context.Context, first wal.LSN) ([]Chunk, error) {
 	return chunks, nil
 }
 
+// IsListingDue reports whether [Appender.Others] should be called although there is nothing to
+// upload, because it has relied on the folder's time for the last uploads.
+func (w *Appender) IsListingDue() bool {
+	return len(w.own) > 1 && time.Since(w.listed) >= relistInterval
+}
+
 // PutFrames is like [Archive.PutFrames]. A call of [Appender.Others] must precede it.
 func (w *Appender) PutFrames(ctx context.Context, frames []*wal.Frame) (Chunk, error) {
 	c, err := w.archive.PutFrames(ctx, frames)

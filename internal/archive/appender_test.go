@@ -90,7 +90,11 @@ func TestAppenderListsUnchangedFolderOnlyAtIntervals(t *testing.T) {
 		x.upload()
 		hidden := x.putRival(x.end, modificationTime(x.log.folder))
 		x.upload()
+		early := x.log.IsListingDue()
 		synctest.Sleep(relistInterval)
+		if early || !x.log.IsListingDue() {
+			t.Error("a listing must become due after the interval, also without a further upload")
+		}
 		x.upload(hidden)
 	})
 }

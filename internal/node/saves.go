@@ -160,13 +160,14 @@ func (n *Node) startSaves(ctx context.Context) (finish func() error) {
 		if n.fatalError() != nil || n.group.Store.Blank() {
 			n.saver.SetStopMode(saves.WriteNothing)
 		}
-		if err := n.saver.Finish(); err != nil {
-			if n.o.Redis.Dir.Replicated {
-				err = fmt.Errorf("%w\nA save needs an active: start any other nodes too, and "+
-					"stop a witness last", err)
-			}
-			return fmt.Errorf("%w\n%s", err, SaveAdvice)
+		err := n.saver.Finish()
+		if err == nil || errors.Is(err, redisdir.ErrAOFDeleted) { // that names its own remedy
+			return err
 		}
-		return nil
+		if n.o.Redis.Dir.Replicated {
+			err = fmt.Errorf("%w\nA save needs an active: start any other nodes too, and "+
+				"stop a witness last", err)
+		}
+		return fmt.Errorf("%w\n%s", err, SaveAdvice)
 	}
 }

@@ -182,7 +182,7 @@ func TestNewGroupAdmitsOnlyTheOperatorUntilAnImport(t *testing.T) {
 			return startThreeNodes(t, func(name string, o *Options) {
 				withOldFile(name, o)
 				o.FirstUsers = func() map[string]string {
-					return users.FirstRows(first.disks[name], []string{defaultGroupDir})
+					return users.FirstRows(first.disks[name], []string{defaultGroupDir}, false)
 				}
 			})
 		}
@@ -193,6 +193,8 @@ func TestNewGroupAdmitsOnlyTheOperatorUntilAnImport(t *testing.T) {
 
 		revokeOldFile(t, first.nodes["a"])
 		added := addGroup()
+		_, err = added.nodes["a"].changeUser(admin.UserChange{Name: "other", Rules: []string{"on"}, MustBeNew: true})
+		requireNoError(t, err)
 		added.stop("c")
 		added.start("c")
 		for _, m := range added.nodes {

@@ -23,7 +23,8 @@ func TestKeptUsers(t *testing.T) {
 // TestFingerprintsAndNewestUsers reads what the commands in fingerprints/write.sh have stored.
 func TestFingerprintsAndNewestUsers(t *testing.T) {
 	// The tilde says that app had a line.
-	if rows := users.FirstRows(vfs.Default, []string{"fingerprints"}); !strings.Contains(rows[layout.OverridesUser], "~app") {
+	rows := users.FirstRows(vfs.Default, []string{"fingerprints"}, false)
+	if !strings.Contains(rows[layout.OverridesUser], "~app") {
 		t.Errorf("a new group begins with %q", rows)
 	}
 	record, err := rules.ReadRecord(vfs.Default, "fingerprints")

@@ -234,15 +234,18 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 	var next *wal.Frame // read, and not committed yet
 	log := ar.NewAppender()
 	for ctx.Err() == nil && a.hasWork() {
-		frames, err := a.collectFrames(ctx, r, &next)
+		frames, err := a.collectFrames(ctx, r, &next, log.IsListingDue)
 		if errors.Is(err, wal.ErrDiverged) || errors.Is(err, wal.ErrTrimmed) {
 			return nil
 		}
-		if err != nil || len(frames) == 0 {
+		if err != nil || (len(frames) == 0 && !log.IsListingDue()) {
 			return err
 		}
-		if rival, err := a.hasRival(ctx, log, frames[0].First, listed); rival || err != nil {
+		if rival, err := a.hasRival(ctx, log, at.LSN+1, listed); rival || err != nil {
 			return err
+		}
+		if len(frames) == 0 {
+			continue
 		}
 		if err := a.claimOwnership(ctx, ar); err != nil {
 			return err
@@ -251,7 +254,8 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		a.setPosition(c.End)
+		at = c.End
+		a.setPosition(at)
 		a.recordResult(nil)
 		a.checkInherited(ctx, ar, c.End)
 	}
@@ -265,8 +269,10 @@ func (a *Archiver) setPosition(to wal.Position) {
 }
 
 // collectFrames collects committed frames until they fill a chunk or the oldest is Interval old. It
-// does not wait once this node's duty has ended.
-func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.Frame) ([]*wal.Frame, error) {
+// does not wait once this node's duty has ended, nor for a first frame once hasOtherWork is true.
+func (a *Archiver) collectFrames(
+	ctx context.Context, r *wal.Reader, next **wal.Frame, hasOtherWork func() bool,
+) ([]*wal.Frame, error) {
 	var frames []*wal.Frame
 	size := int64(0)
 	// The start of collecting is tracked too, because the clock may have been set back since the
@@ -298,7 +304,7 @@ func (a *Archiver) collectFrames(ctx context.Context, r *wal.Reader, next **wal.
 		if len(frames) > 0 && (a.isAwaited() || uint64(frames[0].First) <= a.hurried.Load()) {
 			break
 		}
-		if current, _ := a.duty(); !current {
+		if current, _ := a.duty(); !current || (len(frames) == 0 && hasOtherWork()) {
 			break
 		}
 		a.pollBackups(ctx)

@@ -52,7 +52,7 @@ func TestArchiveClockWentBack(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	var next *wal.Frame
-	if frames, err := a.collectFrames(ctx, r, &next); err != nil || len(frames) != 1 {
+	if frames, err := a.collectFrames(ctx, r, &next, func() bool { return false }); err != nil || len(frames) != 1 {
 		t.Errorf("%d frames: %v", len(frames), err)
 	}
 }

@@ -45,6 +45,7 @@ type Comparer struct {
 	reading chan struct{}
 	store   archive.Store // guarded by reading
 	tail    archive.Tail  // the same
+	reached time.Time     // the same; when tail last found the writer's position
 
 	archived atomic.Uint64 // the LSN that a writer has last reported
 }
@@ -183,7 +184,14 @@ func (c *Comparer) read(ctx context.Context, history string, archived wal.Positi
 	if _, err := ar.MatchHistoryID(ctx, history); err != nil {
 		return err
 	}
-	if reached, err := ar.Reaches(ctx, &c.tail, archived); reached || err != nil {
+	if time.Since(c.reached) > 2*compareInterval { // it would list all that was archived meanwhile
+		c.tail = archive.Tail{}
+	}
+	reached, err := ar.Reaches(ctx, &c.tail, archived)
+	if reached {
+		c.reached = time.Now()
+	}
+	if reached || err != nil {
 		return err
 	}
 	return fmt.Errorf("%s lacks its newest records here, so the storage is not shared",

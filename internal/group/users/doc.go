@@ -32,7 +32,7 @@
 //
 // Groups may share a file. The first record of a new group is therefore followed by the overrides
 // of the other groups on its active. If the file had one of those lines, the group admits only the
-// operator until its users are imported or changed.
+// operator until its users are imported.
 //
 // # Copies
 //

@@ -105,8 +105,8 @@ func (h *Holder) checkLinesLocked() (err error) {
 		if fingerprint(present[name]) != h.overridden[name] {
 			problems = append(problems, fmt.Sprintf("the edit of %[1]s in client.acl_file has no effect, "+
 				"because the cluster has changed or removed that user: use replctl user rotate, set or add "+
-				"instead, then remove the line and reload; or put the line in force with replctl user "+
-				"remove %[1]s --use-file", name))
+				"instead, then remove the line and reload; or give every data node this line, and put "+
+				"it in force with replctl user remove %[1]s --use-file", name))
 		}
 	}
 	if problems != nil {
@@ -139,11 +139,13 @@ func readLines(files vfs.FS, dir string) (lines, error) {
 // FirstRows returns the rows with which a new group begins. dirs are the directories of this node's
 // other groups with the same ACL file. Their overrides hold in the new group too, because the lines
 // may have revoked passwords (R43). If the file had such a line, the group also awaits an import.
-func FirstRows(files vfs.FS, dirs []string) layout.UserChanges {
+// restored says that the cluster was restored, so that those groups may have overrides that this
+// node has yet to learn.
+func FirstRows(files vfs.FS, dirs []string, restored bool) layout.UserChanges {
 	inherited := overrides{}
 	for _, dir := range dirs {
 		known, err := readLines(files, dir)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) { // any line may be revoked
+		if err != nil && (restored || !errors.Is(err, fs.ErrNotExist)) { // any line may be revoked
 			inherited[awaitsImport] = false
 		}
 		delete(known, awaitsImport)
