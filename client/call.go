@@ -30,7 +30,30 @@ func (c *Client) newCall(command Command) (call, error) {
 	return call{kind: command.kind, args: args, sent: refused}, checkShareable(args)
 }
 
-var errAfterRepeated = errors.New("an earlier command of the pipeline has no reply")
+var (
+	errAfterRepeated = errors.New("an earlier command of the pipeline has no reply")
+	errBeforeWrite   = errors.New("it is not repeated, because a later write of the pipeline may have run")
+)
+
+// settleAll takes in the results of an attempt, and returns the commands that must be sent again.
+func settleAll(calls []*call) (again []*call) {
+	lastWrite := -1 // that may have run
+	for i, one := range calls {
+		if one.kind != kindRead && classifyAttempt(one.Err) != refused {
+			lastWrite = i
+		}
+	}
+	for i, one := range calls {
+		switch {
+		case !one.settle(len(again) > 0):
+		case one.kind == kindRead && i < lastWrite:
+			one.giveUp(errBeforeWrite) // it would see that write, or undo it
+		default:
+			again = append(again, one)
+		}
+	}
+	return again
+}
 
 // settle takes in the result of an attempt, and reports whether the command must be sent again.
 // afterRepeated says that an earlier command of its pipeline must.

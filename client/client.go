@@ -93,13 +93,7 @@ func (c *Client) callWithRetry(ctx context.Context, pending []*call) {
 	whole := limit{ctx, time.Now().Add(c.o.Timeout), c.late}
 	for pause := c.o.MinRetry; len(pending) > 0; pause = min(2*pause, c.o.MaxRetry) {
 		retired := c.sendOnce(whole, pending)
-		again := pending[:0]
-		for _, one := range pending {
-			if one.settle(len(again) > 0) {
-				again = append(again, one)
-			}
-		}
-		if pending = again; len(pending) == 0 {
+		if pending = settleAll(pending); len(pending) == 0 {
 			return
 		}
 		if why := whole.sleep(pause, retired); why != nil {

@@ -2,7 +2,11 @@ package client
 
 import (
 	"context"
+	"encoding"
 	"errors"
+	"fmt"
+	"net"
+	"time"
 )
 
 // Command is a command of [Client.Pipeline].
@@ -37,18 +41,22 @@ type Result struct {
 }
 
 // Pipeline sends commands in one round trip, and returns a result for each. The error is the first
-// of the results' errors other than [ErrNil]. Options.Timeout applies to the whole call.
+// of the results' errors other than [ErrNil]. Options.Timeout and Options.Attempt apply to all
+// commands together.
 //
 // The commands run in their order, but are no transaction: other clients' commands can run between
 // them, and a failure of one does not stop the others. Each is retried as its single call would be,
-// together with the reads after it. A repeated read can see the later writes of its pipeline. If
-// one command is invalid, none is sent.
+// together with the reads after it. But a read never runs again after a later write of its pipeline
+// may have run, and ends with [ErrUnknown] instead. If one command is invalid, none is sent.
 func (c *Client) Pipeline(ctx context.Context, commands ...Command) ([]Result, error) {
 	calls, results := make([]call, len(commands)), make([]Result, len(commands))
 	pending := make([]*call, len(commands))
 	for i, command := range commands {
 		var err error
-		if calls[i], err = c.newCall(command); err != nil {
+		if calls[i], err = c.newCall(command); err == nil {
+			err = checkEncodable(command.args)
+		}
+		if err != nil {
 			for i := range results {
 				results[i].Err = err
 			}
@@ -65,4 +73,24 @@ func (c *Client) Pipeline(ctx context.Context, commands ...Command) ([]Result, e
 		}
 	}
 	return results, first
+}
+
+// checkEncodable refuses the arguments that go-redis would refuse, which it does only after it has
+// sent the commands before them.
+func checkEncodable(args []any) error {
+	for _, arg := range args {
+		switch v := arg.(type) {
+		case nil, string, []byte, bool, float32, float64, time.Time, time.Duration, net.IP,
+			int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64, uintptr,
+			*string, *bool, *float32, *float64, *time.Time, *time.Duration,
+			*int, *int8, *int16, *int32, *int64, *uint, *uint8, *uint16, *uint32, *uint64, *uintptr:
+		case encoding.BinaryMarshaler:
+			if _, err := v.MarshalBinary(); err != nil {
+				return fmt.Errorf("%w: %w", errNotEncoded, err)
+			}
+		default:
+			return fmt.Errorf("%w: %T does not implement encoding.BinaryMarshaler", errNotEncoded, arg)
+		}
+	}
+	return nil
 }

@@ -12,28 +12,31 @@ import (
 	"repld/test/support/bubble"
 )
 
-// R13: each command of a pipeline has the outcome and the retries of its single call.
+// R13: each command of a pipeline has the outcome and the retries of its single call, except that
+// no read runs after a later write.
 func TestPipelineRetries(t *testing.T) {
-	commands := []Command{Write("SET", "a"), Do("id", "INCR"), Read("GET", "nil"), Write("SET", "b")}
+	commands := []Command{
+		Write("SET", "a"), Do("id", "INCR"), Read("GET", "nil"), Write("SET", "b"), Read("GET", "b"),
+	}
 	const once = "REPLD.ONCE id 3600000 INCR"
 	for name, x := range map[string]struct {
 		first   map[string]string // the first reply to a command; "" closes the connection
 		again   []string
 		results string
 	}{
-		"answered": {results: "OK OK nil OK"},
-		"an error": {first: map[string]string{"SET a": "-WRONGTYPE no"}, results: "WRONGTYPE OK nil OK"},
+		"answered": {results: "OK OK nil OK OK"},
+		"an error": {first: map[string]string{"SET a": "-WRONGTYPE no"}, results: "WRONGTYPE OK nil OK OK"},
 		"refused": {
 			first: map[string]string{once: "-READONLY no", "SET b": "-READONLY no"},
-			again: []string{once, "GET nil", "SET b"}, results: "OK OK nil OK",
+			again: []string{once, "GET nil", "SET b", "GET b"}, results: "OK OK nil OK OK",
 		},
 		"unknown": {
 			first: map[string]string{"SET a": "-UNKNOWN no", once: "-UNKNOWN no"},
-			again: []string{once, "GET nil"}, results: "unknown OK nil OK",
+			again: []string{once, "GET b"}, results: "unknown OK unknown OK OK",
 		},
 		"closed": {
-			first: map[string]string{"SET b": ""},
-			again: []string{once, "GET nil"}, results: "unknown OK nil unknown",
+			first: map[string]string{"GET b": ""},
+			again: []string{once, "GET b"}, results: "unknown OK unknown unknown OK",
 		},
 	} {
 		bubble.Run(t, name, func(t *testing.T) {
@@ -99,6 +102,10 @@ func TestPipelineTakesOneRoundTrip(t *testing.T) {
 			if err == nil || results[0].Err == nil || len(node.commands()) != 101 {
 				t.Errorf("with %v: %v, after %d commands", invalid, results, len(node.commands()))
 			}
+		}
+		_, err = c.Pipeline(t.Context(), Write("SET", "k", make([]byte, 1<<20)), Write("SET", "k", struct{}{}))
+		if !errors.Is(err, errNotEncoded) || len(node.commands()) != 101 {
+			t.Errorf("with a struct: %v, after %d commands", err, len(node.commands()))
 		}
 		if results, err := c.Pipeline(t.Context()); len(results) != 0 || err != nil {
 			t.Errorf("an empty pipeline: %v, %v", results, err)
