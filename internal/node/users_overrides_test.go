@@ -182,7 +182,7 @@ func TestNewGroupAdmitsOnlyTheOperatorUntilAnImport(t *testing.T) {
 			return startThreeNodes(t, func(name string, o *Options) {
 				withOldFile(name, o)
 				o.FirstUsers = func() map[string]string {
-					return users.FirstRows(first.disks[name], []string{defaultGroupDir}, false)
+					return users.FirstRows(first.disks[name], []string{defaultGroupDir})
 				}
 			})
 		}

@@ -23,8 +23,7 @@ func TestKeptUsers(t *testing.T) {
 // TestFingerprintsAndNewestUsers reads what the commands in fingerprints/write.sh have stored.
 func TestFingerprintsAndNewestUsers(t *testing.T) {
 	// The tilde says that app had a line.
-	rows := users.FirstRows(vfs.Default, []string{"fingerprints"}, false)
-	if !strings.Contains(rows[layout.OverridesUser], "~app") {
+	if rows := users.FirstRows(vfs.Default, []string{"fingerprints"}); !strings.Contains(rows[layout.OverridesUser], "~app") {
 		t.Errorf("a new group begins with %q", rows)
 	}
 	record, err := rules.ReadRecord(vfs.Default, "fingerprints")

@@ -139,13 +139,11 @@ func readLines(files vfs.FS, dir string) (lines, error) {
 // FirstRows returns the rows with which a new group begins. dirs are the directories of this node's
 // other groups with the same ACL file. Their overrides hold in the new group too, because the lines
 // may have revoked passwords (R43). If the file had such a line, the group also awaits an import.
-// restored says that the cluster was restored, so that those groups may have overrides that this
-// node has yet to learn.
-func FirstRows(files vfs.FS, dirs []string, restored bool) layout.UserChanges {
+func FirstRows(files vfs.FS, dirs []string) layout.UserChanges {
 	inherited := overrides{}
 	for _, dir := range dirs {
 		known, err := readLines(files, dir)
-		if err != nil && (restored || !errors.Is(err, fs.ErrNotExist)) { // any line may be revoked
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // any line may be revoked
 			inherited[awaitsImport] = false
 		}
 		delete(known, awaitsImport)

@@ -8,8 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
 	"repld/internal/redis/acl"
@@ -153,14 +151,5 @@ func TestRemovedUsersAreRememberedUpToALimit(t *testing.T) {
 	_, read := splitRows(map[string]string{layout.OverridesUser: o.rules()})
 	if len(read) != maxRemembered+1 || !read["app"] {
 		t.Errorf("%d names, with app: %t", len(read), read["app"])
-	}
-}
-
-func TestNewGroupAwaitsImportUntilARestoredNodeHasLearnedTheOverrides(t *testing.T) {
-	for _, restored := range []bool{false, true} {
-		_, inherited := splitRows(FirstRows(vfs.NewMem(), []string{"default"}, restored))
-		if _, awaits := inherited[awaitsImport]; awaits != restored {
-			t.Errorf("restored: %t, awaits an import: %t", restored, awaits)
-		}
 	}
 }

@@ -3,11 +3,9 @@ package daemon
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 
 	"repld/internal/base/datadir"
-	"repld/internal/group/restore/rules"
 	"repld/internal/operate/aclfile"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/config"
@@ -57,18 +55,15 @@ func (f aclFile) withoutUser(name, rules string, save func(*aclfile.File) error)
 }
 
 // groupsWithSameACLFile returns the directories of the other groups of a process that have the ACL
-// file of c, and whether one of them was restored. A shard has none, because it begins with its
-// cluster, or gets its users by a reshard.
-func groupsWithSameACLFile(process, c *config.Config) (dirs []string, restored bool) {
+// file of c. A shard has none, because it begins with its cluster, or gets its users by a reshard.
+func groupsWithSameACLFile(process, c *config.Config) (dirs []string) {
 	if c.Sharded() || !c.Client.ReplicatedUsers || c.Client.ACLFile == "" {
-		return nil, false
+		return nil
 	}
 	for _, other := range process.GroupConfigs() {
 		if other.Group != c.Group && other.Client.ACLFile == c.Client.ACLFile {
 			dirs = append(dirs, filepath.Join(other.Data, datadir.Groups, other.Group))
-			_, err := os.Stat(filepath.Join(other.Data, rules.RecordFile))
-			restored = restored || err == nil
 		}
 	}
-	return dirs, restored
+	return dirs
 }

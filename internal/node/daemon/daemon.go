@@ -121,8 +121,8 @@ func (d *daemon) open() (err error) {
 	o.Client.TLS = d.clientTLS != nil
 	if d.siblings != nil {
 		o.Groups = d.siblings.Groups
-		dirs, restored := groupsWithSameACLFile(d.siblings.parent.config, d.config)
-		o.FirstUsers = func() map[string]string { return users.FirstRows(privatefs.Default, dirs, restored) }
+		dirs := groupsWithSameACLFile(d.siblings.parent.config, d.config)
+		o.FirstUsers = func() map[string]string { return users.FirstRows(privatefs.Default, dirs) }
 	}
 	if r := d.process.o.Redis; r != nil {
 		r.configure(&o, d.config)
