@@ -189,7 +189,7 @@ func (c *openConn) receive(start time.Time) error {
 			batch = append(batch, s)
 		}
 		if c.wait && s.last && (err == nil || errors.As(err, new(errRefused))) {
-			err = errors.Join(err, c.simple(":1"))
+			err = errors.Join(err, c.replicated())
 		}
 		var refused errRefused
 		switch {

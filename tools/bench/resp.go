@@ -89,6 +89,15 @@ func (c *respConn) simple(want string) error {
 	return err
 }
 
+// replicated reads the reply to WAIT 1, which counts all replicas that have the writes.
+func (c *respConn) replicated() error {
+	b, err := c.line()
+	if err == nil && (b[0] != ':' || string(b) == ":0") {
+		err = fmt.Errorf("%w: %q, want a replica", errReply, b)
+	}
+	return err
+}
+
 // bulk reads a bulk reply into *b, or discards it if b is nil. A null reply is an error.
 func (c *respConn) bulk(b *[]byte) error {
 	head, err := c.line()
@@ -138,7 +147,7 @@ func (c *respCaller) call(_ context.Context, n int) error {
 		}
 	}
 	if c.wait {
-		return c.simple(":1")
+		return c.replicated()
 	}
 	return nil
 }

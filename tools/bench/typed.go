@@ -101,7 +101,7 @@ func (c *typedCaller) call(_ context.Context, n int) error {
 		}
 	}
 	if c.wait {
-		return c.simple(":1")
+		return c.replicated()
 	}
 	return nil
 }
