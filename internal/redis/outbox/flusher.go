@@ -4,7 +4,7 @@ import "sync"
 
 // Flusher makes the first attempt to send each of many queues, on one goroutine. A message to
 // subscribers who keep up thus costs each of them a write, but no goroutine and no timer. It never
-// waits for a client: a [Queue] sends by itself what the socket does not take at once.
+// waits for a client: each [Queue] sends whatever its socket does not take at once.
 //
 // The goroutine runs only while queues wait for it. The zero value is ready to use.
 type Flusher struct {
