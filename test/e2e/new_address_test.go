@@ -39,6 +39,11 @@ func TestPrintedStepsMoveNodeAndItsClients(t *testing.T) {
 
 	const host = "127.0.0.33"
 	s.hosts[moves] = host
+	// The active refuses the address until it has seen the node's connection end.
+	cluster.Until(t, waitLong, func() error {
+		return exec.Command(cluster.Binary(t, "replctl"), "--socket", s.socket(stays),
+			"node", "set-address", moves, host+":"+s.ports["port"], "--plan").Run()
+	})
 	var out string
 	for range 2 { // a repetition no longer knows the former host
 		out = s.replctl(stays, "node", "set-address", moves, host+":"+s.ports["port"])
