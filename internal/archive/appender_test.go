@@ -101,7 +101,7 @@ func TestAppenderListsUnchangedFolderOnlyAtIntervals(t *testing.T) {
 
 func TestAppenderListsFolderWhoseTimeDoesNotAdvance(t *testing.T) {
 	x := newAppenderTest(t)
-	// A share whose times stand still is modeled by watching another folder.
+	// Watching another folder models a share whose modification times never change.
 	x.log.folder = t.TempDir()
 	x.upload()
 	x.upload(x.putRival(x.end, modificationTime(x.log.folder)))

@@ -372,14 +372,14 @@ func TestDeletedAOFIsWrittenAgainOnlyOnRequest(t *testing.T) {
 		n.aofDeleted.Store(true)
 		n.run(t, nil, time.Second, func(t *testing.T, n *node) {
 			n.applied.Store(5)
-			time.Sleep(time.Hour)
+			synctest.Sleep(time.Hour)
 			err := n.Save(t.Context())
 			if err != nil || n.saved.Load() != 5 || n.attempts.Load() != 1 || !n.alarmed.Load() {
 				t.Errorf("%s: %d attempts, alarm %t: %v", name, n.attempts.Load(), n.alarmed.Load(), err)
 			}
 			if request != nil {
 				request(n)
-				time.Sleep(time.Minute)
+				synctest.Sleep(time.Minute)
 			}
 			err, stays := n.stop(), request == nil
 			if errors.Is(err, redisdir.ErrAOFDeleted) != stays || (n.rewrites.Load() == 0) != stays ||
