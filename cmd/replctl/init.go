@@ -255,7 +255,7 @@ func (a *app) printNextSteps(c *setup.Cluster) error {
 	}
 	var agentHint string
 	if c.Shards == 0 {
-		agentHint = "On another machine, repld agent --from FOLDER --socket PATH then gives it a local socket.\n"
+		agentHint = "Connect it through an agent on its machine: the unit repld-agent@USER, or repld agent.\n"
 	}
 	_, err := fmt.Fprintf(a.out, `
   chown -R repld: /etc/repld && systemctl enable --now %s   # on that node

@@ -62,6 +62,7 @@ var troubles = []struct{ alert, metric, labels, well, ill string }{
 	{"RepldDoesNotCount", "repld_voter", "", "1", "0"},
 	{"RepldSetAside", "repld_diverged", "", "0", "1"},
 	{"RepldAgentNotReady", "repld_agent_ready", "", "1", "0"},
+	{"RepldAgentCertificate", "repld_agent_certificate_expiry_timestamp_seconds", "", "31536000", "86400"},
 	{"RepldBackup", "repld_archive_failed", "", "0", "1"},
 	{"RepldBackup", "repld_archive_lag_seconds", "", "10", "900"},
 	{"RepldBackupOld", "repld_backup_timestamp_seconds", "", "-86400", "-172800"},
@@ -120,6 +121,9 @@ func (c *ruleCases) addTroubles() {
 		series[seriesOf(x.metric, "prod", "a", x.labels)] = x.ill + "x15"
 		c.add(x.metric, series, x.alert)
 	}
+	series := healthyNamespaces()
+	series[`up{job="repld-agent",namespace="prod"}`] = "0x15"
+	c.add("an agent is down", series, "RepldAgentDown")
 }
 
 // addAlarms raises each alarm on two nodes, which must result in one alert.

@@ -144,6 +144,19 @@ groups:
         annotations:
           summary: "The limit {{ $labels.limit }} has refused writes on {{ $labels.node }}"
           action: "Run replctl status to see the command and the remedy."
+      - alert: RepldAgentDown
+        expr: up{job="repld-agent"} == 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "The agent {{ $labels.instance }} is not responding"
+          action: "Check the agent's service and its journal: systemctl status 'repld-agent@*'."
+      - alert: RepldAgentCertificate
+        expr: (repld_agent_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "The certificate of the agent {{ $labels.instance }} expires in less than two weeks"
+          action: "Put a new certificate into its folder, which it reads every 2 seconds."
       - alert: RepldAgentNotReady
         expr: repld_agent_ready == 0
         for: 1m

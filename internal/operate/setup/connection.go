@@ -24,9 +24,9 @@ func (c *Cluster) ConnectionSettings(u User, password string) []byte {
 			forwarding = append(forwarding, net.JoinHostPort(n.Host, strconv.Itoa(c.ForwardPort)))
 		}
 	}
-	socket := `# On a data node, for members of the system group repld:
+	socket := `# Connect through an agent: repld agent --from THIS_FOLDER --socket PATH
+# Without one, members of the system group repld on a data node can use that node's socket:
 REDIS_SOCKET=` + c.Paths().Run + `/client.sock
-# On another machine, get such a socket from: repld agent --from THIS_FOLDER --socket PATH
 # An agent, or a client without one, connects with these:`
 	if c.NoSocket {
 		socket = "# An agent, or a client without one, connects with these:"
