@@ -4,7 +4,7 @@
 #
 #   docker-compose exec a replctl drain && docker-compose up -d --force-recreate a
 x-node: &node
-  image: ${IMAGE:-localhost/repld:0.9.0}
+  image: ${IMAGE:-localhost/repld:0.10.0}
   restart: unless-stopped
   stop_grace_period: 45s # more than stop.timeout, because the active switches over first
   healthcheck: # healthy once the node votes and has caught up

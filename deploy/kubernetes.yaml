@@ -140,13 +140,13 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: updater
-          image: localhost/repld:0.9.0
+          image: localhost/repld:0.10.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          command: [/usr/bin/replctl, pod-update, --chart, "258b01262016556c", repld]
+          command: [/usr/bin/replctl, pod-update, --chart, "392bbf3f46c5f50e", repld]
           resources: {"limits":{"memory":"128Mi"},"requests":{"cpu":"10m","memory":"32Mi"}}
           readinessProbe: {httpGet: {path: /readyz, port: 7680}, periodSeconds: 2, failureThreshold: 1}
 
@@ -156,7 +156,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: repld
-  annotations: {checksum/chart: "258b01262016556c"}
+  annotations: {checksum/chart: "392bbf3f46c5f50e"}
 spec:
   serviceName: repld
   replicas: 3
@@ -191,7 +191,7 @@ spec:
               labelSelector: {matchLabels: {app.kubernetes.io/name: repld, app.kubernetes.io/instance: repld}}
       containers:
         - name: repld
-          image: localhost/repld:0.9.0
+          image: localhost/repld:0.10.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -236,7 +236,7 @@ spec:
             - {name: secret, subPath: ca.crt, mountPath: /secret/ca.crt}
             - {name: secret, subPath: password, mountPath: /secret/password}
         - name: role-label
-          image: localhost/repld:0.9.0
+          image: localhost/repld:0.10.0
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

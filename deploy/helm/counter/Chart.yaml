@@ -3,4 +3,4 @@ name: counter
 description: An example of an application that depends on repld
 version: 1.0.0
 dependencies:
-  - {name: repld, version: ">=0.9.0", repository: "file://../repld"}
+  - {name: repld, version: ">=0.10.0", repository: "file://../repld"}

@@ -12,7 +12,7 @@ import (
 )
 
 // release is the newest version in the changelog.
-const release = "0.9.0"
+const release = "0.10.0"
 
 // Version returns the versions of repld and Go. linked is what the Makefile has passed to the
 // linker, or "". It marks a build with failpoints, which must not be installed.
