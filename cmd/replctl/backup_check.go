@@ -196,8 +196,7 @@ func backupCheckText(g groupCheck) string {
 				g.FromTime.Format(time.RFC3339Nano), g.ToTime.Format(time.RFC3339Nano))
 		}
 		for _, r := range g.Earlier {
-			s += fmt.Sprintf("so can LSN %d to LSN %d, where the readable log ends\n",
-				r.From.LSN, r.To.LSN)
+			s += fmt.Sprintf("so can LSN %d to LSN %d\n", r.From.LSN, r.To.LSN)
 		}
 	}
 	s += earlierGenerationsText(g.Generations)

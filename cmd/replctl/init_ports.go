@@ -20,7 +20,7 @@ func printPorts(w io.Writer, c *setup.Cluster) {
 	}
 	fmt.Fprintf(w, "TCP ports to open: %s for clients", clients)
 	if len(c.Nodes) > 1 {
-		fmt.Fprintf(w, ", %d for Sentinel clients, %d between the nodes", c.SentinelPort, c.Port)
+		fmt.Fprintf(w, ", %d between the nodes, and %d only if you use Sentinel", c.Port, c.SentinelPort)
 	}
 	fmt.Fprintf(w, ".\nEach node has a status page at http://127.0.0.1:%d/.\n", c.AdminPort())
 	if len(c.Nodes) > 1 && net.ParseIP(c.Nodes[0].Host).IsLoopback() {

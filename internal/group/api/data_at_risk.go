@@ -137,8 +137,8 @@ func dataAtRisk(c admin.ClusterStatus, mayBeStale bool) admin.DataAtRisk {
 		r.Statement = fmt.Sprintf("writes that no standby has yet (now %d records); sync is 0, so writes are "+
 			"acknowledged without a synchronous standby", r.Records)
 	case !enough:
-		r.Statement = fmt.Sprintf("none expected, but too few standbys are reachable to prove it (%d of %d "+
-			"required); a promotion would need --allow-data-loss",
+		r.Statement = fmt.Sprintf("none expected, but too few standbys are reachable to prove it (%d answering, "+
+			"%d needed); a promotion would need --allow-data-loss",
 			members, len(c.Sync.Members)-c.Sync.K+1)
 	default:
 		r.Statement = "none"

@@ -82,7 +82,8 @@ func (e *diagnosis) checkReachability() {
 					fix = start + "; if it is running, correct its addr in peers or its listen setting"
 				case admin.HowSilent:
 					why = fmt.Sprintf("no response from %s: the host is down, or a firewall drops the packets", b.Address)
-					fix = "start that machine; if it is running, open the port " + FirewallFix(n.Node, b.Address)
+					fix = "start that machine; if it is running, open the port " + FirewallFix(n.Node, b.Address) +
+						"; if it is lost, replace it: docs/operating/emergency.md#one-node-is-down"
 				default:
 					why, fix = b.Error, "check the logs of both nodes: journalctl -u repld -n 30"
 				}
