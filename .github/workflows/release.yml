@@ -99,6 +99,7 @@ jobs:
       - name: Download the attested files
         run: |
           gh release download "$GITHUB_REF_NAME" --dir built --pattern '*image*.tar' --pattern '*.tgz'
+          ls built/repld{,-redis}-image-"${GITHUB_REF_NAME#v}"-linux-{amd64,arm64}.tar
           for file in built/*; do
             gh attestation verify "$file" --repo "$GITHUB_REPOSITORY" --source-digest "$GITHUB_SHA"
           done

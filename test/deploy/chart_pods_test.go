@@ -81,15 +81,15 @@ func (p podTemplate) containers() []container {
 func TestValuesReachEveryPod(t *testing.T) {
 	limits := `{"limits": {"cpu": 1, "memory": "1Gi"}}`
 	pods := renderPods(t, copyExample(t), `{
-		"podLabels": {"team": 7, "app": "mine", "app.kubernetes.io/name": "repld"},
-		"podAnnotations": {"scrape": true},
+		"podLabels": {"team": 12345678, "app": "mine", "app.kubernetes.io/name": "repld"},
+		"podAnnotations": {"scrape": true, "gone": null},
 		"extraVolumes": [{"name": "ca", "configMap": {"name": "ca"}}],
 		"extraVolumeMounts": [{"name": "ca", "mountPath": "/ca"}],
 		"resources": `+limits+`, "witness": {"resources": `+limits+`},
 		"helperResources": `+limits+`, "agentResources": `+limits+`}`)
 	for app, pod := range pods {
-		if m := pod.Metadata; m.Labels["team"] != "7" || m.Annotations["scrape"] != "true" ||
-			!slices.Contains(pod.Spec.Volumes, named{"ca"}) {
+		if m := pod.Metadata; m.Labels["team"] != "12345678" || m.Annotations["scrape"] != "true" ||
+			m.Annotations["gone"] != nil || !slices.Contains(pod.Spec.Volumes, named{"ca"}) {
 			t.Errorf("%s has %v and the volumes %v", app, m, pod.Spec.Volumes)
 		}
 		isNode := app == "db" || app == "db-witness"

@@ -71,9 +71,9 @@ func testSharedCluster(t *testing.T) {
 	run(t, "kubectl", "exec", "db-0", "--", "replctl", "backup", "create")
 	w.PauseDuring(func() {
 		awaitArchive(t, "kubectl", "exec", "db-0", "--", "replctl")
-		save := strings.ReplaceAll(documented(t, "kubernetes.md", "Save"), "default", "tenant")
-		shell(t, dir, save+uninstall+
-			"kubectl delete pvc --all; kubectl delete secrets -l repld.io/credentials")
+		const save = `eval "$(helm get notes db | sed -n '/(umask/,/values.yaml)/p')"` + "\n"
+		shell(t, dir, save+uninstall+`kubectl delete pvc --all; kubectl delete secrets -l repld.io/credentials
+			kubectl delete secret/s3 configmap/bucket-ca`)
 		shell(t, dir, documented(t, "kubernetes.md", "Restore"))
 		restoreArchive(t, "kubectl", "exec", "db-0", "--", "replctl")
 	})

@@ -112,8 +112,18 @@ const releasedTag = "released"
 func testUpgrade(t *testing.T, released string) (string, *writer) {
 	install := strings.TrimSpace(documented(t, ownSecretPage, "Deploy with Helm"))
 	dir, w := installReleased(t, released, install+",antiAffinity.required=false")
-	keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Upgrade")) })
-	checkUpgraded(t, w)
+	upgrade := func() {
+		keepsQuorum(t, 3, func() { shell(t, dir, documented(t, "kubernetes.md", "Upgrade")) })
+		checkUpgraded(t, w)
+	}
+	upgrade()
+	keepsQuorum(t, 3, func() { shell(t, dir, "helm rollback db --wait --timeout 10m") })
+	w.verify(t, "the rollback")
+	images := run(t, "kubectl", "get", "pods", "-l", "app=db", "-o", "jsonpath={..containers[0].image}")
+	if strings.Count(images, ":"+releasedTag) != 3 {
+		t.Errorf("after the rollback, the pods run %s", images)
+	}
+	upgrade()
 	return dir, w
 }
 

@@ -109,6 +109,10 @@ start once it has reached the active, and stop before it does.
 {{- range .Values.envFrom }}
 {{- with .secretRef }}{{ $objects = append $objects (print "secret/" .name) }}{{ end }}
 {{- with .configMapRef }}{{ $objects = append $objects (print "configmap/" .name) }}{{ end }}
+{{- end }}
+{{- range .Values.extraVolumes }}
+{{- with .secret }}{{ $objects = append $objects (print "secret/" .secretName) }}{{ end }}
+{{- with .configMap }}{{ $objects = append $objects (print "configmap/" .name) }}{{ end }}
 {{- end -}}
 (umask 077 && kubectl -n {{ .Release.Namespace }} get {{ uniq $objects | join " " }} -o yaml >{{ $name }}.new &&
   mv {{ $name }}.new {{ $name }}-saved.yaml && helm -n {{ .Release.Namespace }} get values {{ .Release.Name }} -o yaml >{{ $name }}.new && mv {{ $name }}.new {{ $name }}-values.yaml)

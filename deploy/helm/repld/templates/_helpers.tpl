@@ -106,10 +106,14 @@ runAsGroup: {{ .Values.groupId | default $user | int64 }}
 {{- include "repld.strings" .Values.podAnnotations }}
 {{- end }}
 
-{{/* The entries of a map, with each value as a string. */}}
+{{/* The entries of a map that are not null, as strings. toString would give 12345678 an exponent. */}}
 {{- define "repld.strings" -}}
 {{- $strings := dict }}
-{{- range $name, $value := . }}{{ $_ := set $strings $name (toString $value) }}{{ end }}
+{{- range $name, $value := . }}
+{{- if kindIs "string" $value }}{{ $_ := set $strings $name $value }}
+{{- else if not (kindIs "invalid" $value) }}{{ $_ := set $strings $name (toJson $value) }}
+{{- end }}
+{{- end }}
 {{- with $strings }}{{ toYaml . }}{{ end }}
 {{- end }}
 
