@@ -153,7 +153,7 @@ can be restored at once, but has no digest and does not count for expiry until t
 		"label to identify the backup; with "+archive.NoteScheduled+", archive.retain applies to it")
 	cmd.Flags().BoolVar(&req.Protect, "protect", false, "keep the backup, and the log after it, until replctl backup protect --remove")
 	cmd.Flags().BoolVar(&req.AllowDataLoss, "allow-data-loss", false,
-		"make restores follow this node, although it lacks archived records or a sound copy")
+		"make restores follow this node, although it lacks archived records or a sound copy, or the archive is gone")
 	return cmd
 }
 

@@ -75,6 +75,18 @@ func (a *Archive) ChunksAt(ctx context.Context, first wal.LSN) ([]Chunk, error) 
 	return a.listChunks(ctx, chunkPrefix(first), "", func(Chunk) bool { return true })
 }
 
+// HasLost reports whether a chunk is missing, although expiry would have kept it.
+func (a *Archive) HasLost(ctx context.Context, c Chunk) (bool, error) {
+	if _, err := a.store.Stat(ctx, a.objectKey(c.name())); !errors.Is(err, ErrNotFound) {
+		return false, err
+	}
+	backups, err := a.Backups(ctx)
+	if err != nil && !SkipsBackups(err) {
+		return false, err
+	}
+	return len(backups) == 0 || !c.precedes(backups), nil
+}
+
 // HasChunks reports whether any log is archived.
 func (a *Archive) HasChunks(ctx context.Context) (bool, error) {
 	first, err := a.firstChunk(ctx)

@@ -1,11 +1,16 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/url"
 	"os"
+	"path"
+	"path/filepath"
 	"strings"
 	"time"
 )
@@ -32,4 +37,26 @@ func CheckWritable(ctx context.Context, text, node string) error {
 		return fmt.Errorf("%s was written but cannot be removed, so expiring backups would fail: %w", key, err)
 	}
 	return listErr
+}
+
+// CheckFolder checks that this process could begin the archive, if that is in a directory. It
+// leaves nothing behind, and does not contact a bucket.
+func CheckFolder(o Options) error {
+	u, err := parseURL(o.URL)
+	if err != nil || u.Scheme != "file" {
+		return err
+	}
+	dir := filepath.FromSlash(path.Join(u.Path, o.Cluster, o.Group))
+	for dir != filepath.Dir(dir) {
+		if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		dir = filepath.Dir(dir)
+	}
+	probe, err := os.MkdirTemp(dir, tmpPrefix)
+	if err != nil {
+		return fmt.Errorf("%s cannot be written: %w", dir, cmp.Or(errors.Unwrap(err), err))
+	}
+	_ = os.Remove(probe) // listings skip an empty folder
+	return nil
 }

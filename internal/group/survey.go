@@ -213,7 +213,11 @@ func (sv *surveyor) blankStartBlocker(ctx context.Context) string {
 		return archivedDataFact
 	case err != nil:
 		return fmt.Sprintf("the archive may hold data of this group and cannot be read (%v; "+
-			"repair that, then see replctl restore --in-place)", err)
+			"mount or repair it, then see replctl restore --in-place)", err)
+	}
+	if err := sv.archiver.CheckFolder(); err != nil {
+		return fmt.Sprintf("the archive may be a share that is not mounted (%v; mount it, or let the "+
+			"user of repld write there; under systemd, it must be in ReadWritePaths=)", err)
 	}
 	return ""
 }

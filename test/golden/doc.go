@@ -97,6 +97,9 @@
 // AOF as three releases write it, for TestLayoutsOfAOF. deleted/ has the record of a snapshot that
 // was deleted while the node ran, for TestRecordOfDeletedFile.
 //
+// archive-folder/ holds the file in which a node remembers its archive, for TestGoldenFolder in
+// package archiving.
+//
 // late/ holds a node with frames that are marked as dated too late, for TestLateFrames.
 //
 // oldrows/ holds records in the forms of state versions 1 to 5, for the tests of their readers.

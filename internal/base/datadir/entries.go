@@ -164,6 +164,8 @@ var Entries = []Entry{
 		"The state is from the archive, whose log is yet to be fetched"},
 	{OfGroup, Unarchived, Directory, Ignored, MovedAside, InUse,
 		"Records that a restore took from a surviving node, until they are archived"},
+	{OfGroup, ArchiveFolder, Text, Ignored, MovedAside, NoValues,
+		"The URL of the directory in which the node has seen its archive; it begins no other there"},
 	{OfGroup, ShipHistory, Text, Ignored, MovedAside, NoValues,
 		"The history that a log-shipping standby copies; it follows no other"},
 	{OfGroup, ShipEnded, Marker, Ignored, MovedAside, NoValues,

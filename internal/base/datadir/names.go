@@ -49,6 +49,7 @@ const (
 	Diverged          = "diverged"
 	SeededFromArchive = "seed.archive"
 	Unarchived        = "unarchived"
+	ArchiveFolder     = "archive.folder"
 	ShipHistory       = "ship.history"
 	ShipEnded         = "ship.ended"
 	Moved             = "moved"

@@ -109,8 +109,19 @@ func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 	if have != nil {
 		return have, nil
 	}
-	ar, err := archive.Open(ctx, archive.Options{URL: a.o.Archive.URL, KeyFile: a.o.Archive.KeyFile, Cluster: a.o.Cluster, Group: a.o.Group, Rate: int64(a.o.Archive.Rate), Store: a.o.Archive.Store, Create: true})
+	return a.open(ctx, !a.o.hasSeenFolder())
+}
+
+// open opens the archive anew. With create, it begins one if there is none.
+func (a *Archiver) open(ctx context.Context, create bool) (*archive.Archive, error) {
+	o := a.o.archiveOptions()
+	o.Create = create
+	ar, err := archive.Open(ctx, o)
+	if !create && errors.Is(err, archive.ErrNotFound) {
+		err = fmt.Errorf("%w; %s", err, fixMissingFolder)
+	}
 	if err == nil {
+		a.o.rememberFolder()
 		ar, err = a.leaveReplacedHistory(ctx, ar)
 	}
 	if errors.Is(err, archive.ErrKey) {
@@ -188,6 +199,9 @@ func (a *Archiver) setFailure(err error) {
 	if a.mu.failed = err; errors.Is(err, archive.ErrForeign) {
 		a.mu.open = nil // a restore may turn out to have replaced that history
 	}
+	if errors.Is(err, archive.ErrNotFound) { // its generation and its backups may be gone too
+		a.mu.open, a.mu.last = nil, admin.LastBackup{}
+	}
 	switch {
 	case err != nil:
 		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("log archiving has been failing since %s: %v", a.mu.since.UTC().Format(time.RFC3339), err))
@@ -233,13 +247,21 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 	defer r.Close()
 	var next *wal.Frame // read, and not committed yet
 	log := ar.NewAppender()
+	end := watchEnd(ar, listed.chunks, at)
+	hasOtherWork := func() bool { return log.IsListingDue() || end.isDue() }
 	for ctx.Err() == nil && a.hasWork() {
-		frames, err := a.collectFrames(ctx, r, &next, log.IsListingDue)
+		frames, err := a.collectFrames(ctx, r, &next, hasOtherWork)
 		if errors.Is(err, wal.ErrDiverged) || errors.Is(err, wal.ErrTrimmed) {
 			return nil
 		}
-		if err != nil || (len(frames) == 0 && !log.IsListingDue()) {
+		if err != nil || (len(frames) == 0 && !hasOtherWork()) {
 			return err
+		}
+		if len(frames) == 0 && end.isDue() {
+			if err := end.check(ctx); err != nil {
+				return err
+			}
+			continue
 		}
 		if rival, err := a.hasRival(ctx, log, at.LSN+1, listed); rival || err != nil {
 			return err
@@ -252,6 +274,9 @@ func (a *Archiver) archiveLog(ctx context.Context) error {
 		}
 		c, err := log.PutFrames(ctx, frames)
 		if err != nil {
+			return err
+		}
+		if err := end.advance(ctx, c); err != nil {
 			return err
 		}
 		at = c.End

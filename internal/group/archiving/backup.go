@@ -35,7 +35,13 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 		return admin.BackupResult{}, admin.RefusedErrorf("the copy on %s is not complete yet: "+
 			"back up another node, or, if none is left, add --allow-data-loss", a.o.Node)
 	}
-	ar, err := a.ensureOpen(ctx)
+	var ar *archive.Archive
+	var err error
+	if req.AllowDataLoss {
+		ar, err = a.open(ctx, true) // see fixMissingFolder
+	} else {
+		ar, err = a.ensureOpen(ctx)
+	}
 	if err != nil {
 		return admin.BackupResult{}, err
 	}

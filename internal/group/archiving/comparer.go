@@ -38,7 +38,7 @@ const (
 // Comparer checks, before a failover depends on it, that this node sees the same archive as the
 // nodes that write it (R26). The archive must open with this node's key, belong to its history, and
 // reach the position that those nodes report. Unlike an id, that also tells an archive from an old
-// copy of it. A Comparer writes nothing.
+// copy of it. A Comparer writes nothing to the archive.
 type Comparer struct {
 	o Options
 	// reading is held while the store is read, so that a hung mount holds only one goroutine.
@@ -178,8 +178,12 @@ func (c *Comparer) read(ctx context.Context, history string, archived wal.Positi
 	o := c.o
 	o.Archive.Store = c.store
 	ar, err := o.openArchive(ctx)
-	if err != nil || archived.LSN == 0 {
+	if err != nil {
 		return err
+	}
+	o.rememberFolder()
+	if archived.LSN == 0 {
+		return nil
 	}
 	if _, err := ar.MatchHistoryID(ctx, history); err != nil {
 		return err

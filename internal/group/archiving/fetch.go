@@ -52,8 +52,12 @@ func (o *Options) install(m snapshot.Manifest, dir string) error {
 
 // openArchive opens this cluster's archive for reading. It does not create a missing archive.
 func (o *Options) openArchive(ctx context.Context) (*archive.Archive, error) {
+	return archive.Open(ctx, o.archiveOptions())
+}
+
+func (o *Options) archiveOptions() archive.Options {
 	a := o.Archive
-	return archive.Open(ctx, archive.Options{URL: a.URL, KeyFile: a.KeyFile, Cluster: o.Cluster, Group: o.Group, Rate: int64(a.Rate), Store: a.Store})
+	return archive.Options{URL: a.URL, KeyFile: a.KeyFile, Cluster: o.Cluster, Group: o.Group, Rate: int64(a.Rate), Store: a.Store}
 }
 
 // warnOfBackup is the Warn function of [archive.BaseOptions].
