@@ -40,6 +40,110 @@ func (m *testNode) giveUpAsAdvised(refusal string) {
 	}
 }
 
+// acceptWrites gives up the salvage that the group awaits, if there is one.
+func (m *testNode) acceptWrites() {
+	m.t.Helper()
+	if why := m.group.AwaitedSalvage(); why != "" {
+		m.giveUpAsAdvised(why)
+	}
+}
+
+// R37: a counter repeats no number after a promotion to a point in time, even one that the promoted
+// node had not received. The wait survives a change of the active.
+func TestWritesWaitAfterPromotion(t *testing.T) { bubble.Test(t, testWritesWaitAfterPromotion) }
+func testWritesWaitAfterPromotion(t *testing.T) {
+	nodes := startThreeNodes(t, laggedC)
+	a, b, c := nodes.nodes["a"], nodes.nodes["b"], nodes.nodes["c"]
+	a.inlineClient().runAll("SET user:1 ann; INCR id; DEL user:1; INCR id")
+	nodes.waitSettled("a")
+	nodes.network.isolate("c", "a")
+	a.inlineClient().runAll("INCR id = :3")
+	if c.logEnd() == a.logEnd() {
+		t.Fatal("c has received the last write")
+	}
+	_, err := c.promote(admin.PromoteRequest{Before: "DEL user:*", AcceptCut: true})
+	requireNoError(t, err)
+	c.inlineClient().require("-MISCONF", "INCR id")
+
+	nodes.network.heal()
+	nodes.waitSettled("c")
+	nodes.promote("b")
+	nodes.waitSettled("b")
+	refusal := b.inlineClient().do("INCR id")
+	advice := regexp.MustCompile("`replctl salvage apply default/(\\S+) --except '(.+?)'`").FindStringSubmatch(refusal)
+	if advice == nil {
+		t.Fatalf("no remedy in %q", refusal)
+	}
+	b.salvage(t, admin.SalvageRequest{Name: advice[1], Except: advice[2], Apply: true})
+	b.inlineClient().runAll("INCR id = :4; EXISTS user:1 = :1")
+}
+
+// What a promotion has undone decides whether writes wait, and whether a salvage needs --except.
+func TestMistakeOfPromotion(t *testing.T) {
+	for name, c := range map[string]struct {
+		undone, before, keys string
+		waits, repeats       bool
+	}{
+		"only the mistake":    {undone: "DEL k", before: "DEL k", repeats: true},
+		"deletion":            {undone: "SET x 1; DEL k", waits: true, repeats: true},
+		"deletion unselected": {undone: "DEL k; SET x 1", keys: "x", waits: true},
+		"named write":         {undone: "SET x 1; SET y 1", before: "SET x", waits: true, repeats: true},
+		"other deletion":      {undone: "SET x 1; DEL k", before: "SET x", keys: "k", waits: true},
+		"flush":               {undone: "FLUSHALL; SET x 1; DEL x", waits: true},
+		"later flush":         {undone: "DEL k; SET x 1; FLUSHALL", waits: true, repeats: true},
+		"pop":                 {undone: "RPUSH x 1; LPOP x", waits: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				nodes := startThreeNodes(t, laggedC)
+				a, n := nodes.nodes["a"], nodes.nodes["c"]
+				a.mustSet("k")
+				req := admin.PromoteRequest{Before: c.before, AcceptCut: true}
+				if c.before == "" {
+					req.ToLSN = a.logEnd().LSN
+				}
+				a.inlineClient().runAll(c.undone)
+				nodes.waitSettled("a")
+				_, err := n.promote(req)
+				requireNoError(t, err)
+				if why := n.group.AwaitedSalvage(); (why != "") != c.waits {
+					t.Errorf("the group awaits %q", why)
+				}
+				saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
+				requireNoError(t, err)
+				r := n.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Keys: c.keys, CheckExcept: true})
+				if r.RepeatsMistake != c.repeats {
+					t.Errorf("check: %+v", r)
+				}
+			})
+		})
+	}
+}
+
+// The deletions that a failover has lost are no mistake.
+func TestFailoverHasNoMistake(t *testing.T) { bubble.Test(t, testFailoverHasNoMistake) }
+func testFailoverHasNoMistake(t *testing.T) {
+	nodes := startThreeNodes(t, nil)
+	a, b := nodes.nodes["a"], nodes.nodes["b"]
+	a.mustSet("k")
+	nodes.waitSettled("a")
+	nodes.network.isolate("a", "b", "c")
+	lost := a.write(func(x *kv.Txn) error { _, err := x.Delete([]byte("k")); return err })
+	if lost == nil {
+		t.Fatal("the deletion was acknowledged")
+	}
+	nodes.promote("b")
+	nodes.network.heal()
+	nodes.waitSettled("b")
+	saved, err := admin.DivergedSuffixes.Run(t.Context(), a.api(), admin.None{})
+	requireNoError(t, err)
+	if r := b.salvage(t, admin.SalvageRequest{Name: saved[0].Name, CheckExcept: true}); r.RepeatsMistake {
+		t.Errorf("check: %+v", r)
+	}
+	b.salvage(t, admin.SalvageRequest{Name: saved[0].Name, Apply: true})
+	b.inlineClient().runAll("EXISTS k = :0")
+}
+
 // R37: no write is acknowledged before the salvage, which would reverse one without effect.
 func TestWritesWithoutEffectWaitForSalvage(t *testing.T) {
 	bubble.Test(t, testWritesWithoutEffectWaitForSalvage)

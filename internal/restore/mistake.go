@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"repld/internal/archive"
+	"repld/internal/base/plural"
 	"repld/internal/group/refusal"
 	"repld/internal/operate/admin"
 	"repld/internal/recovery"
@@ -21,6 +23,8 @@ import (
 type Mistake struct {
 	recovery.Mistake
 	Unsearched []string `json:"unsearched,omitempty"` // describes each range that could not be read
+
+	bursts recovery.Bursts
 }
 
 // FindMistake searches the log of a history for t.Before. local may be nil.
@@ -43,7 +47,7 @@ func FindMistake(
 	if n := source.Generation(); n > 1 && admin.ReasonOf(err) == admin.ReasonNoMatch {
 		err = fmt.Errorf("%w, or, if an earlier restore has undone that record, add --generation %d", err, n-1)
 	}
-	return Mistake{search.Mistake, search.Unsearched()}, cmp.Or(context.Cause(ctx), err)
+	return Mistake{search.Mistake, search.Unsearched(), search.Bursts}, cmp.Or(context.Cause(ctx), err)
 }
 
 // Explain adds the match to the error of a restore that has not reached it. m may be nil.
@@ -94,6 +98,23 @@ func (g *runningGroup) resolveBefore(ctx context.Context) error {
 	g.o.ToLSN = m.LSN - 1
 	g.copy.ToLSN = g.o.ToLSN
 	return nil
+}
+
+// checkMatches refuses to guess which of several matches is the mistake (R36). A plan shows the
+// first, and prints a command that names it.
+func (g *runningGroup) checkMatches() error {
+	hasStart := g.o.After != 0 || !g.o.Since.IsZero()
+	if g.o.Plan || hasStart || g.mistake == nil || !g.mistake.bursts.AreFarApart() {
+		return nil
+	}
+	var matches strings.Builder
+	for _, b := range g.mistake.bursts {
+		fmt.Fprintf(&matches, "  %s from %s, after LSN %d\n",
+			plural.Count(b.Records, "record"), b.First.Format(time.RFC3339Nano), b.FirstLSN-1)
+	}
+	return admin.RefusedErrorf("nothing was changed: the matches of %q are far apart in time, so the first "+
+		"may not be the mistake\n%ssay where the mistake begins, with --since TIME or --after LSN, and "+
+		"check that with --plan", g.o.Before, matches.String())
 }
 
 // ReasonLaterThanPlan is the reason of the refusal of a command whose relative time has moved past

@@ -188,6 +188,31 @@ func TestSalvageRefusesUnmatchedException(t *testing.T) {
 	c.expect("3", "DBSIZE")
 }
 
+// R37: neither a forgotten --except nor an earlier match brings the mistake back.
+func TestRollbackDoesNotGuessMistake(t *testing.T) {
+	t.Parallel()
+	c := newUndoCluster(t, harness.Spec{Nodes: harness.Hot("a")}, nil)
+	n := c.active()
+	c.do("SET", "user:0", 1)
+	c.do("DEL", "user:0")
+	<-time.After(recovery.BurstPause + time.Second)
+	c.do("SET", "user:1", 1)
+	c.do("DEL", "user:1")
+	c.do("SET", "order", 1)
+	const restore = "replctl restore --in-place --before 'DEL user:*' --force"
+	second := c.find(c.shell(n, restore, 5), `(?s)far apart.*after LSN \d+.*after LSN (\d+)`)
+	name := c.find(c.shell(n, restore+" --after "+second, 0), `salvage apply (\S+)`)
+	c.active()
+	c.expect("1", "EXISTS", "user:1")
+
+	refusal := c.shell(n, "replctl salvage apply "+name, 5)
+	c.shell(n, c.find(refusal, printedSalvage), 0)
+	c.expect("2", "EXISTS", "user:1", "order")
+	refusal = c.shell(n, "replctl salvage apply "+name+" --except 'DEL none'", 5)
+	c.shell(n, c.find(refusal, printedSalvage), 0)
+	c.expect("0", "EXISTS", "user:1")
+}
+
 // R37: a mistake is one series in all groups, although it pauses in one of them.
 func TestRestoreKeysOfSeveralGroups(t *testing.T) {
 	t.Parallel()

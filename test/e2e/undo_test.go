@@ -127,7 +127,7 @@ func TestRestoreKeepsToPlan(t *testing.T) {
 	c.find(plan, c.find(exact, `--to-time \S+`))
 
 	out := c.shell(n, exact, 0)
-	c.find(out, "REPEATS EVERY MISTAKE")
+	c.find(out, "name the mistake")
 	c.shell(former, c.find(out, printedSalvage)+" --except 'DEL user:*' --except 'DEL cart:*'", 0)
 	c.expect("3", "EXISTS", "user:1", "cart:1", "order:1")
 	c.find(c.shell(former, "replctl log grep 'user:*'", 0), `set "user:1" "1"\n(note.*\n)?$`)

@@ -170,7 +170,7 @@ func (r *trip) checkDivergedDocuments(t *testing.T, want *server) {
 	past.awaitDocuments(active, "edited moved renamed draft live")
 
 	for range 2 {
-		mustReplctl(t, r.on("c", "salvage", "apply", piece)...)
+		mustReplctl(t, r.on("c", "salvage", "apply", piece, "--force")...)
 		active.awaitDocuments(want, documentKeys)
 	}
 	c.Stop()

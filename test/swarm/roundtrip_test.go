@@ -221,7 +221,7 @@ func (r *trip) checkSalvage(t *testing.T, piece string) {
 	c := r.Node("c")
 	active := connect(t, c.Socket)
 	for range 2 { // the second run must change nothing
-		out, notes, code := replctl(t, r.on("c", "salvage", "apply", piece, "--limit", "1000", "-o", "json")...)
+		out, notes, code := replctl(t, r.on("c", "salvage", "apply", piece, "--force", "--limit", "1000", "-o", "json")...)
 		var result admin.SalvageResult
 		if err := json.Unmarshal([]byte(out), &result); err != nil {
 			t.Fatalf("%v: %s", err, notes)

@@ -1,11 +1,16 @@
 package salvage
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
+	"repld/internal/group/restore/rules"
+	"repld/internal/kv"
 	"repld/internal/kv/keychange"
+	"repld/internal/kv/layout"
 	"repld/internal/operate/admin"
+	"repld/internal/recovery/predicate"
 	"repld/wal"
 )
 
@@ -37,6 +42,52 @@ func (s *job) checkExceptions(ctx context.Context) error {
 			s.result.Unmatched = append(s.result.Unmatched, text)
 		}
 	}
+	return err
+}
+
+// findMistake sets [admin.SalvageResult.RepeatsMistake]. A failover has no mistake. Of the ranges
+// in the archive, each was given up by a restore.
+func (s *job) findMistake(ctx context.Context) error {
+	if !s.isCut && s.suffix.node != "" {
+		return nil
+	}
+	_, err := s.runTxn(ctx, func(t *kv.Txn) error {
+		awaited, _, err := s.o.Block.read(t)
+		if i := slices.IndexFunc(awaited.Ranges, rules.IsNamed(s.rangeNames()...)); i >= 0 {
+			s.result.Mistake = awaited.Ranges[i].Except
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	// A target that is a time can be well before the mistake, so later deletions count too.
+	suspect, err := predicate.Parse(cmp.Or(s.result.Mistake, "DEL *"))
+	if err != nil {
+		return err
+	}
+	writes, beginsWithFlush := 0, false
+	isFlush := func(e layout.Effect) bool { return e.Op == layout.OpClear }
+	err = s.eachRecord(ctx, func(r wal.Record, changes keychange.Record) {
+		if s.inOtherRange || beginsWithFlush || !isClientWrite(changes) {
+			return
+		}
+		writes++
+		if slices.ContainsFunc(changes.Databases, isFlush) {
+			// The rollback was then for the flush, which salvage never repeats.
+			beginsWithFlush = writes == 1 && s.result.Mistake == ""
+			return
+		}
+		for _, k := range changes.Keys {
+			if k.Expired || !s.selectsKey(k.Name) || !suspect.MatchesKey(k) {
+				continue
+			}
+			s.result.RepeatsMistake = true
+			if k.Deleted {
+				s.addDeletion(r.LSN, k.Name)
+			}
+		}
+	})
 	return err
 }
 

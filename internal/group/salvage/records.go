@@ -16,7 +16,7 @@ import (
 )
 
 // locateSuffix checks that the suffix branches off this node's history, and that all of that can be
-// read from there on. It sets s.shared and s.unmarked.
+// read from there on. It sets s.shared, s.isCut and s.unmarked.
 func (s *job) locateSuffix(ctx context.Context) error {
 	err := s.compareHistory(ctx)
 	switch {
@@ -65,7 +65,9 @@ func (s *job) compareHistory(ctx context.Context) error {
 	return s.o.History.Frames(ctx, end.LSN)(fork, func(f *wal.Frame) error {
 		return f.Each(func(r wal.Record) error {
 			if r.Kind == wal.KindEpochStart && r.LSN == fork.LSN+1 {
-				return json.Unmarshal(r.Payload, &start)
+				err := json.Unmarshal(r.Payload, &start)
+				s.isCut = start.CutAt != 0
+				return err
 			}
 			if !r.Kind.Effects() {
 				return nil

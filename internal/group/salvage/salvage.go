@@ -45,6 +45,8 @@ type job struct {
 
 	// shared is the number of writes after the fork that the suffix and the history share.
 	shared int
+	// isCut is set if a point-in-time promotion has ended the history at the fork.
+	isCut bool
 	// inOtherRange is set while a record before suffix.from is read. Its changes are skipped like
 	// those of --except.
 	inOtherRange bool
@@ -116,6 +118,9 @@ func (sv *Service) Salvage(ctx context.Context, req admin.SalvageRequest, emit f
 func (s *job) run(ctx context.Context) error {
 	if err := s.locateSuffix(ctx); err != nil {
 		return err
+	}
+	if s.req.CheckExcept && s.except == nil {
+		return s.findMistake(ctx)
 	}
 	if s.req.CheckExcept {
 		return s.checkExceptions(ctx)

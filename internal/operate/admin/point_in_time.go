@@ -79,9 +79,10 @@ type SalvageRequest struct {
 	MoreKeys []string `json:"more_keys,omitempty"`
 	// Resolve says what to do with the selected keys that are conflicts. The default is nothing.
 	Resolve Resolution `json:"resolve,omitempty"`
-	// CheckExcept asks only for [SalvageResult.Unmatched] and [SalvageResult.Deletions].
+	// CheckExcept asks only for [SalvageResult.Unmatched] and [SalvageResult.Deletions], or,
+	// without exceptions, for [SalvageResult.RepeatsMistake].
 	CheckExcept bool `json:"check_except,omitempty"`
-	// GiveUp salvages nothing, but lets clients write although a restore has undone the range.
+	// GiveUp salvages nothing, but lets clients write although a rollback has undone the range.
 	GiveUp bool `json:"give_up,omitempty"`
 	// Force gives up even if an interrupted salvage has applied transactions in part.
 	Force bool `json:"force,omitempty"`
@@ -184,6 +185,11 @@ type SalvageResult struct {
 	Unmatched []string      `json:"unmatched,omitempty"`
 	Deletions []SalvageItem `json:"deletions,omitempty"`
 	Deleted   uint64        `json:"deleted,omitempty"`
+
+	// RepeatsMistake is set if a rollback has undone the range, and a change of a selected key may
+	// be its mistake. Mistake is its --before. If that is not known, the Deletions may be.
+	RepeatsMistake bool   `json:"repeats_mistake,omitempty"`
+	Mistake        string `json:"mistake,omitempty"`
 }
 
 // SalvageTransaction is a transaction, script or command of which a salvage applies only some keys.
