@@ -165,7 +165,7 @@ func (r *Run) writeRunEnd(w io.Writer) {
 	case !r.inAnyGroup(hasKeysInUse):
 	case r.namesRemoval():
 		fmt.Fprintf(w, "for the keys in use, pause their producers, let the queues drain, and plan again; "+
-			"no key returns twice:\n  %s\n", r.exactCommand("resume").With("--plan"))
+			"no key returns twice, but jobs that workers have finished since RUN AGAIN:\n  %s\n", r.exactCommand("resume").With("--plan"))
 	default:
 		fmt.Fprintln(w, "for a key that is in use, pause its clients, and restore only that key, without --resume; "+
 			"if an earlier attempt has restored it, it then RETURNS TWICE")
