@@ -75,7 +75,8 @@ func (a *Archive) ChunksAt(ctx context.Context, first wal.LSN) ([]Chunk, error) 
 	return a.listChunks(ctx, chunkPrefix(first), "", func(Chunk) bool { return true })
 }
 
-// HasLost reports whether a chunk is missing, although expiry would have kept it.
+// HasLost reports whether a chunk is missing, and no backup has its records. Otherwise it may have
+// expired.
 func (a *Archive) HasLost(ctx context.Context, c Chunk) (bool, error) {
 	if _, err := a.store.Stat(ctx, a.objectKey(c.name())); !errors.Is(err, ErrNotFound) {
 		return false, err
@@ -84,7 +85,7 @@ func (a *Archive) HasLost(ctx context.Context, c Chunk) (bool, error) {
 	if err != nil && !SkipsBackups(err) {
 		return false, err
 	}
-	return len(backups) == 0 || !c.precedes(backups), nil
+	return !slices.ContainsFunc(backups, func(b Backup) bool { return !c.End.Ahead(b.Position) }), nil
 }
 
 // HasChunks reports whether any log is archived.

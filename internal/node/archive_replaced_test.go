@@ -122,6 +122,26 @@ func TestSuccessorDoesNotBeginUnmountedArchive(t *testing.T) {
 	})
 }
 
+// R26: and for a node that has never had the share.
+func TestNodeWithoutShareDoesNotBeginArchive(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		s := newShare(t)
+		mountPoint, err := archive.OpenStore("file://" + t.TempDir())
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := startThreeNodes(t, func(name string, o *Options) {
+			if s.configure(name, o); name == "b" {
+				o.Archive.Store = mountPoint
+			}
+		})
+		c.nodes["a"].mustSet("first")
+		synctest.Sleep(2 * time.Minute)
+		c.promote("b")
+		c.nodes["b"].awaitAlarm(archiving.AlarmArchive, "mount its share")
+	})
+}
+
 // R11: an empty node waits while it cannot write the directory of its archive.
 func TestEmptyNodeWaitsForUnwritableArchive(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -192,6 +212,9 @@ func TestExpiredEndOfLogIsNotLost(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s := newShare(t)
 		c := s.startSingle(func(*Options) {})
+		c.nodes["a"].backup(t) // one that retention keeps without its log
+		c.nodes["a"].mustSet("second")
+		c.nodes["a"].waitArchived(t, c.nodes["a"].logEnd().LSN)
 		c.nodes["a"].backup(t)
 		if err := os.RemoveAll(filepath.Join(s.path, "shop/default/log")); err != nil {
 			t.Fatal(err)

@@ -132,8 +132,17 @@ func (a *Archiver) open(ctx context.Context, create bool) (*archive.Archive, err
 	}
 	a.mu.Lock()
 	a.mu.open = ar
+	a.mu.last, a.mu.looked = admin.LastBackup{}, time.Time{} // an older copy may lack that backup
 	a.mu.Unlock()
 	return ar, nil
+}
+
+// forgetOpenLocked has the archive opened anew after an error that may mean another generation: a
+// restore may have replaced the history, or the generation may be gone.
+func (a *Archiver) forgetOpenLocked(err error) {
+	if errors.Is(err, archive.ErrForeign) || errors.Is(err, archive.ErrNotFound) {
+		a.mu.open = nil
+	}
 }
 
 // Backoff between attempts.
@@ -196,12 +205,8 @@ func (a *Archiver) setFailure(err error) {
 	case err == nil && a.mu.failed != nil:
 		a.o.Logger.Info("log archiving resumed", "at", a.mu.at)
 	}
-	if a.mu.failed = err; errors.Is(err, archive.ErrForeign) {
-		a.mu.open = nil // a restore may turn out to have replaced that history
-	}
-	if errors.Is(err, archive.ErrNotFound) { // its generation and its backups may be gone too
-		a.mu.open, a.mu.last = nil, admin.LastBackup{}
-	}
+	a.mu.failed = err
+	a.forgetOpenLocked(err)
 	switch {
 	case err != nil:
 		a.o.Alarms.Raise(AlarmArchive, fmt.Sprintf("log archiving has been failing since %s: %v", a.mu.since.UTC().Format(time.RFC3339), err))

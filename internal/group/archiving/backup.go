@@ -21,7 +21,12 @@ import (
 )
 
 // Backup uploads a checkpoint of this node's state to the archive without blocking writes.
-func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (admin.BackupResult, error) {
+func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit func(admin.Event)) (_ admin.BackupResult, err error) {
+	defer func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.forgetOpenLocked(err)
+	}()
 	began := time.Now()
 	if a.o.Store.Blank() {
 		return admin.BackupResult{}, &admin.Error{Code: admin.CodeRefused, Message: fmt.Sprintf(
@@ -36,7 +41,6 @@ func (a *Archiver) Backup(ctx context.Context, req admin.BackupRequest, emit fun
 			"back up another node, or, if none is left, add --allow-data-loss", a.o.Node)
 	}
 	var ar *archive.Archive
-	var err error
 	if req.AllowDataLoss {
 		ar, err = a.open(ctx, true) // see fixMissingFolder
 	} else {

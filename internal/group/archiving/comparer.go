@@ -67,6 +67,9 @@ func (c *Comparer) Run(ctx context.Context) error {
 		var err error
 		if w := c.findWriter(ctx); w.node != "" {
 			c.archived.Store(uint64(w.archived.LSN))
+			if folderOf(w.url) == folderOf(c.o.Archive.URL) { // even if this node lacks the share
+				c.o.rememberFolder()
+			}
 			err = c.compare(ctx, w, overdueMargin)
 		}
 		wait = compareRetry
@@ -111,6 +114,7 @@ func fixFor(err error) string {
 type writer struct {
 	node     string
 	archived wal.Position
+	url      string
 }
 
 // findWriter returns the node that has archived most, or the zero value. It leaves out nodes that
@@ -130,7 +134,7 @@ func (c *Comparer) findWriter(ctx context.Context) (best writer) {
 			continue // each of the two keeps a complete archive
 		}
 		if s.Archives && s.Error == "" && s.Gap == 0 && s.Archived.Ahead(best.archived) {
-			best = writer{names[i], s.Archived}
+			best = writer{names[i], s.Archived, s.URL}
 		}
 	}
 	return best

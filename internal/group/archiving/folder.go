@@ -3,51 +3,71 @@ package archiving
 import (
 	"errors"
 	"io/fs"
-	"strings"
+	"net/url"
+	"path"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"repld/internal/archive"
 	"repld/internal/base/datadir"
 	"repld/internal/base/durable"
+	"repld/internal/base/envelope"
 )
 
 // A share that is not mounted looks like an empty directory. A node therefore remembers where it
 // has seen its archive, and begins no other there (R26).
 
 // fixMissingFolder is the remedy for an archive that is no longer in its directory.
-const fixMissingFolder = "this node has used one there, so mount its share; only if it is lost " +
+const fixMissingFolder = "this cluster has used one there, so mount its share; only if it is lost " +
 	"for good, begin a new one with replctl backup create --allow-data-loss"
 
-// maxFolderURL limits the size of the file [datadir.ArchiveFolder], in bytes.
-const maxFolderURL = 64 << 10
+// The file [datadir.ArchiveFolder] is an envelope with the directory's clean path.
+var folderMagic = envelope.Magic{'R', 'A', 'F', '1'}
 
-func (o *Options) archivesToFolder() bool {
-	return strings.HasPrefix(strings.ToLower(o.Archive.URL), "file:")
-}
+// maxFolderFile limits the size of that file, in bytes.
+const maxFolderFile = 64 << 10
 
-// hasSeenFolder reports whether this node has seen an archive in the configured directory. A file
-// that cannot be read does not count as absent.
-func (o *Options) hasSeenFolder() bool {
-	return o.archivesToFolder() && namesFolder(o.FS, o.Store.Path(datadir.ArchiveFolder), o.Archive.URL)
-}
-
-func namesFolder(files vfs.FS, path, url string) bool {
-	stored, err := durable.ReadFile(files, path, maxFolderURL)
-	if err != nil {
-		return !errors.Is(err, fs.ErrNotExist)
+// folderOf returns the directory of an archive, or "" if it is in a bucket.
+func folderOf(archiveURL string) string {
+	u, err := url.Parse(archiveURL)
+	if err != nil || u.Scheme != "file" {
+		return ""
 	}
-	return string(stored) == url
+	return path.Clean(u.Path)
+}
+
+func readFolder(files vfs.FS, file string) (string, error) {
+	stored, err := durable.ReadFile(files, file, maxFolderFile)
+	if err != nil {
+		return "", err
+	}
+	_, folder, err := envelope.Decode(folderMagic, stored)
+	return string(folder), err
+}
+
+// hasSeenFolder reports whether this node knows of an archive in the configured directory. A
+// damaged file may have named that directory, so it counts.
+func (o *Options) hasSeenFolder() bool {
+	folder := folderOf(o.Archive.URL)
+	if folder == "" {
+		return false
+	}
+	stored, err := readFolder(o.FS, o.Store.Path(datadir.ArchiveFolder))
+	return stored == folder || (err != nil && !errors.Is(err, fs.ErrNotExist))
 }
 
 // rememberFolder records that the configured directory has an archive. It only logs a failure,
 // because a full disk must not stop archiving.
 func (o *Options) rememberFolder() {
-	if !o.archivesToFolder() || o.hasSeenFolder() {
+	folder := folderOf(o.Archive.URL)
+	if folder == "" {
 		return
 	}
-	err := durable.ReplaceFile(o.FS, o.Store.Path(datadir.ArchiveFolder), []byte(o.Archive.URL))
-	if err != nil {
+	file := o.Store.Path(datadir.ArchiveFolder)
+	if stored, _ := readFolder(o.FS, file); stored == folder {
+		return
+	}
+	if err := durable.ReplaceFile(o.FS, file, envelope.Encode(folderMagic, 0, []byte(folder))); err != nil {
 		o.Logger.Warn("failed to record the directory of the archive", "error", err)
 	}
 }

@@ -9,9 +9,15 @@ import (
 )
 
 func TestGoldenFolder(t *testing.T) {
-	const path = "../../../test/golden/archive-folder/" + datadir.ArchiveFolder
-	for url, want := range map[string]bool{"file:///backup/repld": true, "file:///backup/repld/encrypted": false} {
-		if got := namesFolder(vfs.Default, path, url); got != want {
+	stored, err := readFolder(vfs.Default, "../../../test/golden/archive-folder/"+datadir.ArchiveFolder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for url, want := range map[string]bool{
+		"file:///backup/repld": true, "file:///backup/repld/": true,
+		"file:///backup/repld/encrypted": false, "s3://backup/repld": false,
+	} {
+		if got := folderOf(url) == stored; got != want {
 			t.Errorf("the file names %s: %t", url, got)
 		}
 	}

@@ -111,8 +111,11 @@ start once it has reached the active, and stop before it does.
 {{- with .configMapRef }}{{ $objects = append $objects (print "configmap/" .name) }}{{ end }}
 {{- end }}
 {{- range .Values.extraVolumes }}
-{{- with .secret }}{{ $objects = append $objects (print "secret/" .secretName) }}{{ end }}
-{{- with .configMap }}{{ $objects = append $objects (print "configmap/" .name) }}{{ end }}
+{{- range (.projected).sources | default (list .) }}
+{{- /* An optional one may be missing, which would fail the command. */}}
+{{- with .secret }}{{ if not .optional }}{{ $objects = append $objects (print "secret/" (.secretName | default .name)) }}{{ end }}{{ end }}
+{{- with .configMap }}{{ if not .optional }}{{ $objects = append $objects (print "configmap/" .name) }}{{ end }}{{ end }}
+{{- end }}
 {{- end -}}
 (umask 077 && kubectl -n {{ .Release.Namespace }} get {{ uniq $objects | join " " }} -o yaml >{{ $name }}.new &&
   mv {{ $name }}.new {{ $name }}-saved.yaml && helm -n {{ .Release.Namespace }} get values {{ .Release.Name }} -o yaml >{{ $name }}.new && mv {{ $name }}.new {{ $name }}-values.yaml)
