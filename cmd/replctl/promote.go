@@ -40,8 +40,8 @@ shows the records around the target. Every node quarantines the later records fo
 The other nodes are rebuilt from NODE, which serves once one of them is ready, or at once and with a
 single copy under --sync 0. --before matches effects on keys by pattern: SET, CLEAR, ANY, or DEL
 (which also matches deleting all keys). Expiry and eviction never match. If a plan of the last day
-had the same relative time, a run with --yes that would keep later records is refused. Writes are
-refused until the salvage has ended; replctl restore --keys gets keys back while applications run.`,
+had the same relative time, a run with --yes that would keep later records is refused. Applications
+must stay stopped until the salvage has ended; replctl restore --keys gets keys back while they run.`,
 		Example: "  replctl promote b --plan\n  replctl promote b\n  replctl promote c --before 'DEL user:*' --plan\n  replctl promote b --allow-data-loss --reason 'rack 2 burnt down'",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -18,9 +18,8 @@ import (
 const (
 	keyRestoreAdvice = "to get deleted keys back without a rollback, while applications keep running, " +
 		"see replctl restore --keys"
-	writesAreRefused      = "WRITES ARE REFUSED until the salvage has ended; replctl status also shows how to give it up"
 	salvageRepeatsMistake = "name the mistake with a flag like --except 'DEL user:*'; without one, " +
-		"salvage refuses to repeat a deletion, but REPEATS A WRONG WRITE"
+		"salvage refuses to delete a key again, but REPEATS ANY OTHER MISTAKE"
 )
 
 // rollbackAdvice precedes the consent to a rollback (R37).
@@ -216,7 +215,7 @@ func (r restoreReport) writeSalvage(w io.Writer) {
 	// The salvage of an earlier run may have ended.
 	waits := func(g restore.GroupResult) bool { return g.WritesRefused || (g.Branch.Awaits != nil && !g.Earlier) }
 	if slices.ContainsFunc(r.Groups, waits) {
-		fmt.Fprintln(w, writesAreRefused)
+		fmt.Fprintln(w, "WRITES ARE REFUSED until the salvage has ended; replctl status also shows how to give it up")
 	}
 	switch {
 	case r.o.Plan && !r.stopped && slices.ContainsFunc(r.Groups, offered):

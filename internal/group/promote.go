@@ -211,7 +211,7 @@ func (p *promotion) runStep(ctx context.Context, action string) (err error) {
 	case promoteplan.DropFormerVoters:
 		err = p.dropFormerVoters()
 	case promoteplan.ReleaseHold:
-		err = p.finishRollback(ctx, &p.result)
+		err = p.finishRollback(&p.result)
 	default:
 		panic("a promotion has no step " + action)
 	}

@@ -15,13 +15,10 @@ import (
 	"repld/internal/group/archiving"
 	"repld/internal/group/promoteplan"
 	"repld/internal/group/refusal"
-	"repld/internal/group/restore/rules"
 	"repld/internal/group/salvage"
-	"repld/internal/kv"
 	"repld/internal/operate/admin"
 	"repld/internal/operate/events"
 	"repld/internal/recovery"
-	"repld/internal/redis/backend"
 	"repld/wal"
 )
 
@@ -204,35 +201,17 @@ func (p *promotion) moveCutToTarget() error {
 }
 
 // finishRollback ends the hold after a point-in-time promotion.
-func (p *promotion) finishRollback(ctx context.Context, r *admin.PromoteResult) error {
+func (p *promotion) finishRollback(r *admin.PromoteResult) error {
 	if err := p.hold.Release(); err != nil {
 		return err
 	}
 	p.changes = append(p.changes, "the hold is released")
-	p.awaitFirstRecords(ctx)
 	r.Replay = uint64(p.target.LSN - min(p.target.Applied.LSN, p.target.LSN))
 	if len(p.o.Peers) > 0 && r.Sync.K == 0 {
 		p.report("the other nodes are being rebuilt from this one; until they have caught up, writes are " +
 			"acknowledged without a synchronous standby")
 	}
 	return nil
-}
-
-// awaitFirstRecords returns once the record that makes writes wait for the salvage is applied.
-// Until then, the status does not show it, and a failover would lose it.
-func (p *promotion) awaitFirstRecords(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, p.o.Timeouts().Steps().EpochStart)
-	defer cancel()
-	err := p.host.seq.RunRestartable(ctx, func(seq backend.Sequence) error {
-		return seq.Record(time.Now(), func(t *kv.Txn) error {
-			_, _, err := t.Setting(rules.AwaitedSetting)
-			return err
-		})
-	})
-	if err != nil {
-		p.notes = append(p.notes, fmt.Sprintf("after a failover, writes may not wait for the salvage (%v); "+
-			"stop the applications unless replctl status shows the alarm awaits-salvage", err))
-	}
 }
 
 // checkAgainstPlan records a plan with a relative time in the journal, which survives a restart. It

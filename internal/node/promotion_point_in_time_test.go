@@ -119,7 +119,6 @@ func testPromoteToPointInTime(t *testing.T) {
 		t.Errorf("epoch-start record %+v does not tell of the cut", s)
 	}
 
-	n.acceptWrites()
 	n.mustPut(t, "order:3", "changed since")
 	saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 	if err != nil || len(saved) != 1 {

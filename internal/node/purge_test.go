@@ -179,7 +179,6 @@ func TestPurgeNamesWhatRemains(t *testing.T) {
 		c.waitSettled("c")
 		// Only nodes that have rejoined by a snapshot have the records.
 		requireNoError(t, c.disks["c"].RemoveAll(c.nodes["c"].file(datadir.Diverged)))
-		c.nodes["c"].acceptWrites()
 		c.nodes["c"].send([]string{"SET", "secret", marked.Marker}, []string{"DEL", "secret"})
 		for _, left := range c.purge(forcedPurge, "", "diverged.*log of c, which a salvage").Remains {
 			if left.Command[0] == "rm" {

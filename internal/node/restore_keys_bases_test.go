@@ -159,7 +159,6 @@ func testRestoreKeysAndRollback(t *testing.T) {
 	if r := lagged.salvage(t, merge); r.Conflicts != 1 {
 		t.Errorf("%+v", r)
 	}
-	lagged.acceptWrites()
 	lagged.expectKeys(lagged.keysBefore("DEL events", "events"), admin.KeyCounts{Restored: 1})
 }
 

@@ -157,7 +157,6 @@ func testSalvageCollections(t *testing.T) {
 	if count, has := n.fields("large"); count != 300 || has("late") {
 		t.Fatalf("large has %d fields after the cut", count)
 	}
-	n.acceptWrites()
 	n.hset("mine", fieldNames("m", 200)...) // reuses an id from the quarantined suffix
 	n.hset("touched", "since")
 	saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})

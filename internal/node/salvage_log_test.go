@@ -41,7 +41,6 @@ func TestSalvageKeepsLogWithoutArchive(t *testing.T) {
 				requireNoError(t, err)
 				saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 				requireNoError(t, err)
-				n.acceptWrites()
 				n.fill(c.later)
 				time.Sleep(time.Second) // for the trimmer
 				kept := n.Status(t.Context(), true).Nodes[0].SalvageLog

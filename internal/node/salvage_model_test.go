@@ -192,7 +192,6 @@ func (m *valueModel) run(t *testing.T) {
 	n := nodes.nodes["c"]
 	promotion, err := n.promote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
 	requireNoError(t, err)
-	n.acceptWrites()
 	m.carried = promotion.Moment.Carried
 	nodes.waitSettled("c")
 	client = n.inlineClient()

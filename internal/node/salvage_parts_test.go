@@ -70,7 +70,6 @@ func TestSalvageDoesNotRereadForEachPart(t *testing.T) {
 		_, err := n.promote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
 		requireNoError(t, err)
 		nodes.waitSettled("c")
-		n.acceptWrites()
 		requireNoError(t, n.set("0", value+"newer"))
 		saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 		requireNoError(t, err)

@@ -111,7 +111,6 @@ func testResolutions(t *testing.T) {
 	_, err := n.promote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
 	requireNoError(t, err)
 	nodes.waitSettled("c")
-	n.acceptWrites()
 	client = n.inlineClient()
 	for _, k := range keys {
 		k.kept += k.take(client, k.steps[2])

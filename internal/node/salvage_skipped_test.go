@@ -62,7 +62,6 @@ func (c salvageCase) run(t *testing.T) {
 	requireNoError(t, err)
 	nodes.waitSettled("c")
 	client := n.inlineClient()
-	n.acceptWrites()
 	client.runAll(c.since)
 	if c.newEpoch {
 		for _, name := range []string{"a", "c"} {

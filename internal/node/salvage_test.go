@@ -63,7 +63,6 @@ func TestSalvageWholeKeys(t *testing.T) {
 				n := nodes.nodes["c"]
 				_, err := n.promote(admin.PromoteRequest{Before: "SET moment", AcceptCut: true})
 				requireNoError(t, err)
-				n.acceptWrites()
 				n.salvageLines(c.since)
 				saved, err := admin.DivergedSuffixes.Run(t.Context(), n.api(), admin.None{})
 				requireNoError(t, err)

@@ -109,11 +109,11 @@ func (g *runningGroup) checkMatches() error {
 	}
 	var matches strings.Builder
 	for _, b := range g.mistake.bursts {
-		fmt.Fprintf(&matches, "  %s from %s, after LSN %d\n",
-			plural.Count(b.Records, "record"), b.First.Format(time.RFC3339Nano), b.FirstLSN-1)
+		fmt.Fprintf(&matches, "  %s from %s\n",
+			plural.Count(b.Records, "record"), b.First.Format(time.RFC3339Nano))
 	}
 	return admin.RefusedErrorf("nothing was changed: the matches of %q are far apart in time, so the first "+
-		"may not be the mistake\n%ssay where the mistake begins, with --since TIME or --after LSN, and "+
+		"may not be the mistake\n%ssay where the mistake begins, with --since TIME, and "+
 		"check that with --plan", g.o.Before, matches.String())
 }
 

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 const (
 	writerCount = 16
 	waitLimit   = time.Minute
-	// exitDegraded is replctl's exit code if a node is missing.
+	// exitDegraded is replctl's exit code if a node is missing, or if a salvage leaves conflicts.
 	exitDegraded = 3
 )
 

@@ -16,10 +16,11 @@ import (
 )
 
 const (
-	travelDelay = 40 * time.Second // apply delay of c; must outlast all steps before the hold
-	fillKeys    = 1_000_000
-	userKeys    = 10_000 // the subset named user:N, which is deleted by mistake
-	orderKeys   = 1_000  // valid writes after the mistake
+	travelDelay   = 40 * time.Second // apply delay of c; must outlast all steps before the hold
+	fillKeys      = 1_000_000
+	userKeys      = 10_000 // the subset named user:N, which is deleted by mistake
+	orderKeys     = 1_000  // valid writes after the mistake
+	changedOrders = 10     // overwritten before the salvage, to cause conflicts
 
 	mistake = "DEL user:*"
 )
@@ -39,6 +40,7 @@ func numbered(format string, count int) (keys []string) {
 // The values of the keys.
 func loadedValue(key string) any { return "value of " + key }
 func validOrder(string) any      { return "good" }
+func changedOrder(string) any    { return "changed since" }
 func absent(string) any          { return nil }
 
 // TestTimeTravelDemo is make demo-timetravel. It fills the store, deletes keys by mistake under
@@ -52,11 +54,11 @@ func TestTimeTravelDemo(t *testing.T) {
 	d.fill()
 	d.deleteUsers()
 	took = d.undoDeletion()
-	salvaged := d.salvageLaterWrites()
+	salvaged, conflicts := d.salvageLaterWrites()
 	d.verifyRecovery()
 	fmt.Printf("demo-timetravel: keys=%d deleted=%d restored=%d salvaged=%d conflicts=%d acked=%d lost=0 verify=ok "+
-		"promote_ms=%d seconds=%.1f\n", fillKeys, userKeys, userKeys, salvaged.Apply, salvaged.Conflicts,
-		d.writers.Acked(), took.Milliseconds(), time.Since(d.start).Seconds())
+		"promote_ms=%d seconds=%.1f\n", fillKeys, userKeys, userKeys, salvaged, conflicts, d.writers.Acked(),
+		took.Milliseconds(), time.Since(d.start).Seconds())
 }
 
 func (d *demo) fill() {
@@ -138,37 +140,52 @@ func (d *demo) undoDeletion() time.Duration {
 	show(d.replctl(d.c, "promote", "c", "--before", mistake, "--plan"))
 	r, took := d.promote(d.c, "--before", mistake, "--yes", "--reason", "users deleted")
 	d.writers.Move(d.c)
-	d.say("c is active in epoch %d after %d ms: history ends at LSN %d, %d records replayed, %d quarantined",
-		r.Epoch, took.Milliseconds(), r.Moment.LSN, r.Replay, r.Moment.Quarantined)
+	d.awaitFirstAck()
+	d.say("c is active in epoch %d after %d ms: history ends at LSN %d, %d records replayed, %d quarantined; "+
+		"clients write to c", r.Epoch, took.Milliseconds(), r.Moment.LSN, r.Replay, r.Moment.Quarantined)
 	d.expect("after the promotion", users, loadedValue)
 	d.say("%d of %d users are restored", userKeys, userKeys)
 	d.expect("before the salvage", orders, absent)
-	refusal := d.c.Redis().Set(d.t.Context(), orders[0], "too early", 0).Err()
-	if !redis.HasErrorPrefix(refusal, "MISCONF") {
-		d.t.Fatalf("a write before the salvage got %v", refusal)
-	}
-	d.say("clients read from c, and their writes are refused until the salvage has ended")
+	d.showProgress(1)
 	return took
 }
 
-// salvageLaterWrites reapplies the valid writes made after the deletion, while the writers run.
-func (d *demo) salvageLaterWrites() (r admin.SalvageResult) {
-	title("Salvage: reapply the later writes without the deletion")
-	suffixes, err := admin.DivergedSuffixes.Call(d.t.Context(), d.c.Node.Admin(), admin.None{})
-	if len(suffixes) != 1 {
-		d.t.Fatalf("c has quarantined %d ranges: %v", len(suffixes), err)
+// salvageLaterWrites reapplies the valid writes made after the deletion: first from c's quarantined
+// records, then from those of the old active, which may have more.
+func (d *demo) salvageLaterWrites() (salvaged, conflicts uint64) {
+	title("Salvage: reapply the later writes without the deletion; %d orders have changed in the meantime", changedOrders)
+	d.set(d.c, orders[:changedOrders], changedOrder)
+	d.awaitRejoin(d.a)
+	d.awaitRejoin(d.b)
+	acked, quarantined := d.writers.Stop(), len(d.writers.Missing(d.c))
+	d.say("writers stopped after %d acknowledged writes, of which %d exist only in quarantined records", acked, quarantined)
+	for _, from := range []*cluster.Node{d.c, d.a} {
+		r := d.salvage(from)
+		d.say("salvage from %s: %d keys reapplied, %d skipped as conflicts, %d already present, "+
+			"%d accidental deletions excluded", from.Name, r.Apply, r.Conflicts, r.Same, r.Excepted)
+		if r.Excepted != userKeys || r.Conflicts != changedOrders {
+			d.t.Fatalf("want %d conflicts and %d exclusions", changedOrders, userKeys)
+		}
+		salvaged, conflicts = salvaged+r.Apply, r.Conflicts
 	}
-	text := d.replctl(d.c, "-o", "json", "salvage", "apply", suffixes[0].Name, "--except", mistake, "--limit", "1")
+	// A write with an unknown outcome may or may not be among the quarantined records.
+	_, unknown := d.writers.Failures()
+	least := uint64(quarantined + orderKeys - changedOrders)
+	if most := least + uint64(unknown); salvaged < least || salvaged > most {
+		d.t.Fatalf("%d keys salvaged, want %d to %d", salvaged, least, most)
+	}
+	return salvaged, conflicts
+}
+
+// salvage runs replctl salvage apply on a node's most recently quarantined records.
+func (d *demo) salvage(from *cluster.Node) (r admin.SalvageResult) {
+	suffixes, err := admin.DivergedSuffixes.Call(d.t.Context(), from.Node.Admin(), admin.None{})
+	if len(suffixes) == 0 {
+		d.t.Fatalf("%s has quarantined nothing: %v", from.Name, err)
+	}
+	text := d.replctlAllowing(exitDegraded, "--socket", d.c.AdminSocket(), "-o", "json",
+		"salvage", "apply", suffixes[len(suffixes)-1].Name, "--node", from.Name, "--except", mistake, "--limit", "1")
 	d.must(json.Unmarshal([]byte(text), &r))
-	d.say("%d keys reapplied, %d skipped as conflicts, %d accidental deletions excluded",
-		r.Apply, r.Conflicts, r.Excepted)
-	if r.Excepted != userKeys || r.Conflicts != 0 {
-		d.t.Fatalf("want no conflict and %d exclusions", userKeys)
-	}
-	d.awaitFirstAck()
-	d.say("clients write to c")
-	d.showProgress(1)
-	d.writers.Stop()
 	return r
 }
 
@@ -180,7 +197,8 @@ func (d *demo) verifyRecovery() {
 		d.say("found %d of %[1]d %s", len(keys), what)
 	}
 	found("users", users, loadedValue)
-	found("orders", orders, validOrder)
+	found("orders changed after the promotion", orders[:changedOrders], changedOrder)
+	found("other orders", orders[changedOrders:], validOrder)
 	d.writers.Check(d.c)
 	d.say("found %d of %[1]d acknowledged client writes", d.writers.Acked())
 	d.awaitRejoin(d.a)

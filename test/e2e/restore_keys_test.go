@@ -200,8 +200,8 @@ func TestRollbackDoesNotGuessMistake(t *testing.T) {
 	c.do("DEL", "user:1")
 	c.do("SET", "order", 1)
 	const restore = "replctl restore --in-place --before 'DEL user:*' --force"
-	second := c.find(c.shell(n, restore, 5), `(?s)far apart.*after LSN \d+.*after LSN (\d+)`)
-	name := c.find(c.shell(n, restore+" --after "+second, 0), `salvage apply (\S+)`)
+	second := c.find(c.shell(n, restore, 5), `(?s)far apart.*record from \S+.*record from (\S+)`)
+	name := c.find(c.shell(n, restore+" --since "+second, 0), `salvage apply (\S+)`)
 	c.active()
 	c.expect("1", "EXISTS", "user:1")
 

@@ -119,7 +119,6 @@ var archiveRunbooks = []runbook{
 		c.confirm(s.section("3. Promote").next("16", lsn), lsn)
 		c.redis("EXISTS user:1 good", "1")
 		name := c.find(c.do("replctl salvage list"), quarantinedName)
-		c.find(c.expect("replctl status", 3), "replctl salvage give-up default/"+name)
 		refusal := c.expect("replctl salvage apply "+name, 5)
 		c.find(refusal, `(?s)REPEAT \d+ deletion.*"user:1"`)
 		c.do("replctl salvage apply " + name + " --except 'DEL user:*'")

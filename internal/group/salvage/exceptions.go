@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"repld/internal/group/restore/rules"
 	"repld/internal/kv"
@@ -45,11 +46,17 @@ func (s *job) checkExceptions(ctx context.Context) error {
 	return err
 }
 
+// CutBefore precedes the predicate in the [wal.EpochStart.Cut] of a promotion with --before.
+const CutBefore = "before "
+
 // findMistake sets [admin.SalvageResult.RepeatsMistake]. A failover has no mistake. Of the ranges
 // in the archive, each was given up by a restore.
 func (s *job) findMistake(ctx context.Context) error {
 	if !s.isCut && s.suffix.node != "" {
 		return nil
+	}
+	if before, ok := strings.CutPrefix(s.cutReason, CutBefore); ok {
+		s.result.Mistake = before
 	}
 	_, err := s.runTxn(ctx, func(t *kv.Txn) error {
 		awaited, _, err := s.o.Block.read(t)
@@ -89,6 +96,11 @@ func (s *job) findMistake(ctx context.Context) error {
 		}
 	})
 	return err
+}
+
+func isClientWrite(changes keychange.Record) bool {
+	isBackground := changes.Origin.Expiry || changes.Origin.Eviction || changes.Conversion
+	return !isBackground && len(changes.Keys)+len(changes.Databases)+len(changes.Libraries) > 0
 }
 
 func (s *job) addDeletion(lsn wal.LSN, name keychange.Name) {

@@ -16,7 +16,7 @@ import (
 )
 
 // locateSuffix checks that the suffix branches off this node's history, and that all of that can be
-// read from there on. It sets s.shared, s.isCut and s.unmarked.
+// read from there on. It sets s.shared, s.isCut, s.cutReason and s.unmarked.
 func (s *job) locateSuffix(ctx context.Context) error {
 	err := s.compareHistory(ctx)
 	switch {
@@ -66,7 +66,7 @@ func (s *job) compareHistory(ctx context.Context) error {
 		return f.Each(func(r wal.Record) error {
 			if r.Kind == wal.KindEpochStart && r.LSN == fork.LSN+1 {
 				err := json.Unmarshal(r.Payload, &start)
-				s.isCut = start.CutAt != 0
+				s.isCut, s.cutReason = start.CutAt != 0, start.Cut
 				return err
 			}
 			if !r.Kind.Effects() {

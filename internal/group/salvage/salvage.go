@@ -46,7 +46,8 @@ type job struct {
 	// shared is the number of writes after the fork that the suffix and the history share.
 	shared int
 	// isCut is set if a point-in-time promotion has ended the history at the fork.
-	isCut bool
+	isCut     bool
+	cutReason string // its [wal.EpochStart.Cut]
 	// inOtherRange is set while a record before suffix.from is read. Its changes are skipped like
 	// those of --except.
 	inOtherRange bool

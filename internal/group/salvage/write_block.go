@@ -41,13 +41,11 @@ func (b *WriteBlock) read(state kv.Settings) (_ rules.Awaited, isNew bool, _ err
 	return awaited, awaited.History != "" && awaited.History != stored.History, err
 }
 
-// BeginEpoch stores the ranges of a new restore, and those that the epoch's promotion has undone,
-// in a record that precedes those of clients.
-func (b *WriteBlock) BeginEpoch(t *kv.Txn, undone []admin.AwaitedRange) error {
+// BeginEpoch stores the ranges of a new restore, in a record that precedes those of clients.
+func (b *WriteBlock) BeginEpoch(t *kv.Txn) error {
 	awaited, isNew, err := b.read(t)
-	awaited.Ranges = slices.Concat(undone, awaited.Ranges)
 	b.isLifted = err == nil && len(awaited.Ranges) == 0
-	if err != nil || (!isNew && len(undone) == 0) {
+	if err != nil || !isNew {
 		return err
 	}
 	return t.StoreSetting(rules.AwaitedSetting, awaited.Encode())
@@ -85,7 +83,7 @@ func (b *WriteBlock) Describe(state kv.Settings) (string, error) {
 	if r.Except != "" {
 		apply, how = apply.With("--except", r.Except), "to reapply them, run"
 	}
-	return fmt.Sprintf("a rollback has undone writes, and new ones are refused until those are salvaged; "+
+	return fmt.Sprintf("a restore has undone writes, and new ones are refused until those are salvaged; "+
 		"%s `%s`; to give them up, run `%s`", how, apply, command("give-up")), nil
 }
 

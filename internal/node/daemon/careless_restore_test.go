@@ -31,12 +31,6 @@ func lossAfter(lsn wal.LSN) namedLoss { return namedLoss{lsn + 1, math.MaxUint64
 func (o *archiveOperator) account(h *simHost, named ...namedLoss) (missing []string) {
 	o.t.Helper()
 	o.await(h.name+" does not serve", func() bool { return h.process != nil && h.command("SET probe 1") == "+OK" })
-	return o.accountByReading(h, named...)
-}
-
-// accountByReading is like [archiveOperator.account], for a node that need not accept writes.
-func (o *archiveOperator) accountByReading(h *simHost, named ...namedLoss) (missing []string) {
-	o.t.Helper()
 	if h.command("EXISTS "+cloneKey) != ":0" {
 		o.t.Fatalf("%s serves the write of a clone", h.name)
 	}

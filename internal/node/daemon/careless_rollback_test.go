@@ -113,10 +113,7 @@ func (o *archiveOperator) rollback(mistake, effect, except string) {
 	}, ignoreEvent)
 	o.must(err)
 	o.logf("%s is promoted at LSN %d", h.name, result.Moment.LSN)
-	if o.writeTo(h) {
-		o.t.Fatalf("%s accepts a write before the salvage (R37)", h.name)
-	}
-	o.accountByReading(h, lossAfter(result.Moment.LSN))
+	o.account(h, lossAfter(result.Moment.LSN))
 	o.salvage(h, except)
 	o.account(h)
 	o.mustReply(h, "SISMEMBER members old", ":1")

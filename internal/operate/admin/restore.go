@@ -241,7 +241,7 @@ type Branch struct {
 	Completed json.RawMessage `json:"completed,omitempty"`
 }
 
-// AwaitedRange is a range of undone writes. Except is the --before of its rollback.
+// AwaitedRange is a range of undone writes. Except is the --before of its restore.
 type AwaitedRange struct {
 	Name   string `json:"name"`
 	Except string `json:"except,omitempty"`

@@ -155,7 +155,7 @@ type NodeStatus struct {
 	NotServing string `json:"not_serving,omitempty"`
 	// Closed is set on an active that a reshard has closed to clients, and is the error they get.
 	Closed string `json:"closed,omitempty"`
-	// AwaitedSalvage is set on an active that refuses writes after a rollback, and says what ends
+	// AwaitedSalvage is set on an active that refuses writes after a restore, and says what ends
 	// that.
 	AwaitedSalvage string `json:"awaited_salvage,omitempty"`
 	// Set if writes need fewer synchronous standbys than configured.

@@ -186,7 +186,7 @@ func Refused(err error) bool {
 	if !errors.As(err, &r) {
 		return false
 	}
-	for _, code := range []string{"READONLY", "LOADING", "TRYAGAIN", "NOREPLICAS", "MASTERDOWN", "MISCONF"} {
+	for _, code := range []string{"READONLY", "LOADING", "TRYAGAIN", "NOREPLICAS", "MASTERDOWN"} {
 		if strings.HasPrefix(r.Error(), code) {
 			return true
 		}
