@@ -43,6 +43,7 @@ var (
 var untypedSections = map[string]string{
 	"backup-and-restore.md#Backup and restore":        "introduces the page",
 	"emergency.md#Data was deleted or overwritten":    "links to the procedures",
+	"archive.md#A mounted directory":                  "TestUnmountedArchiveIsNotBegunAgain runs both remedies",
 	"archive.md#Monitor archiving":                    "describes lines of the status",
 	"archive.md#Azure Blob Storage":                   "needs the emulator; the tests of make test-azure use it",
 	"members.md#Add, replace and remove nodes":        "introduces the page",

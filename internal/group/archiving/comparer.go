@@ -67,7 +67,8 @@ func (c *Comparer) Run(ctx context.Context) error {
 		var err error
 		if w := c.findWriter(ctx); w.node != "" {
 			c.archived.Store(uint64(w.archived.LSN))
-			if folderOf(w.url) == folderOf(c.o.Archive.URL) { // even if this node lacks the share
+			// This node may lack the share. With the role any, it may have a folder of its own.
+			if folderOf(w.url) == folderOf(c.o.Archive.URL) && c.o.Archive.Role != "any" {
 				c.o.rememberFolder()
 			}
 			err = c.compare(ctx, w, overdueMargin)
