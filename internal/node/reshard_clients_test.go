@@ -288,12 +288,13 @@ func testReshardCarriesWhatHasNoKey(t *testing.T) {
 		for _, m := range group.nodes {
 			m.connect().expect("AUTH removed p", "-WRONGPASS")
 			app := m.login("app", "p")
-			app.expect("REPLD.ONCE id 600000 INCR a", ":1")
+			app.expect("REPLD.ONCE id 600000 INCR a", "-ERR this id belongs to another user")
 			app.expect("EVALSHA "+script+" 1 a", ":7")
 			app.expect("FCALL f 1 a", ":8")
 			app.expect("GET {a}other", "-NOPERM")
 		}
 		subscriber, c := p.at(group), p.at(group)
+		c.expect("REPLD.ONCE id 600000 INCR a", ":1")
 		subscriber.expect("SUBSCRIBE __keyspace@0__:a", "subscribe")
 		c.expect("EXPIRE a 1000", ":1")
 		subscriber.expectNext("message __keyspace@0__:a expire")

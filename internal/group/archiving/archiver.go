@@ -95,6 +95,8 @@ type Archiver struct {
 		looked time.Time // when backups were last listed
 		last   admin.LastBackup
 
+		wasOpen bool // this process has seen the archive
+
 		// See duty.
 		onDuty, stopping bool
 		owed             wal.LSN
@@ -104,12 +106,13 @@ type Archiver struct {
 // ensureOpen returns the archive, opening it if necessary.
 func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 	a.mu.Lock()
-	have := a.mu.open
+	have, wasOpen := a.mu.open, a.mu.wasOpen
 	a.mu.Unlock()
 	if have != nil {
 		return have, nil
 	}
-	return a.open(ctx, !a.o.hasSeenFolder())
+	// A new archive would end the alarm, and hide that the earlier backups are gone.
+	return a.open(ctx, !wasOpen && !a.o.hasSeenFolder())
 }
 
 // open opens the archive anew. With create, it begins one if there is none.
@@ -131,7 +134,7 @@ func (a *Archiver) open(ctx context.Context, create bool) (*archive.Archive, err
 		return nil, fmt.Errorf("open archive: %w", err)
 	}
 	a.mu.Lock()
-	a.mu.open = ar
+	a.mu.open, a.mu.wasOpen = ar, true
 	a.mu.last, a.mu.looked = admin.LastBackup{}, time.Time{} // an older copy may lack that backup
 	a.mu.Unlock()
 	return ar, nil
