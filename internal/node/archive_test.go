@@ -178,13 +178,14 @@ func testBackupIncremental(t *testing.T) {
 type faultyStore struct {
 	archive.Store
 	down      atomic.Bool
+	noWrites  atomic.Bool
 	noBackups atomic.Bool
 }
 
 var errDown = errors.New("out of order")
 
 func (f *faultyStore) Put(ctx context.Context, key string, r io.Reader, n int64) error {
-	if f.down.Load() || f.noBackups.Load() && strings.Contains(key, "/backups/") {
+	if f.down.Load() || f.noWrites.Load() || (f.noBackups.Load() && strings.Contains(key, "/backups/")) {
 		return errDown
 	}
 	return f.Store.Put(ctx, key, r, n)

@@ -159,7 +159,7 @@ func TestSeedFallsBack(t *testing.T) {
 			store, dir := newDirStore(t)
 			f := &faultyStore{Store: store}
 			c := newSeedingCluster(t, f, nil)
-			f.noBackups.Store(true) // or the active would close a gap at once
+			f.noWrites.Store(true) // or the active would repair the archive at once
 			tc.harm(t, dir, f)
 			c.start("c")
 			s := c.waitSeeded(t, "a")

@@ -95,8 +95,6 @@ type Archiver struct {
 		looked time.Time // when backups were last listed
 		last   admin.LastBackup
 
-		wasOpen bool // this process has seen the archive
-
 		// See duty.
 		onDuty, stopping bool
 		owed             wal.LSN
@@ -106,13 +104,12 @@ type Archiver struct {
 // ensureOpen returns the archive, opening it if necessary.
 func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 	a.mu.Lock()
-	have, wasOpen := a.mu.open, a.mu.wasOpen
+	have := a.mu.open
 	a.mu.Unlock()
 	if have != nil {
 		return have, nil
 	}
-	// A new archive would end the alarm, and hide that the earlier backups are gone.
-	return a.open(ctx, !wasOpen && !a.o.hasSeenFolder())
+	return a.open(ctx, !a.o.hasSeenFolder())
 }
 
 // open opens the archive anew. With create, it begins one if there is none.
@@ -134,7 +131,7 @@ func (a *Archiver) open(ctx context.Context, create bool) (*archive.Archive, err
 		return nil, fmt.Errorf("open archive: %w", err)
 	}
 	a.mu.Lock()
-	a.mu.open, a.mu.wasOpen = ar, true
+	a.mu.open = ar
 	a.mu.last, a.mu.looked = admin.LastBackup{}, time.Time{} // an older copy may lack that backup
 	a.mu.Unlock()
 	return ar, nil

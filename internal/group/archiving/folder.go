@@ -18,8 +18,8 @@ import (
 // has seen its archive, and begins no other there (R26).
 
 // fixMissingFolder is the remedy for an archive that is no longer in its directory.
-const fixMissingFolder = "this cluster has used one there, so mount its share, or bring it back; " +
-	"only if it is lost for good, begin a new one with replctl backup create --allow-data-loss"
+const fixMissingFolder = "this cluster has used one there, so mount its share; only if it is lost " +
+	"for good, begin a new one with replctl backup create --allow-data-loss"
 
 // The file [datadir.ArchiveFolder] is an envelope with the directory's clean path.
 var folderMagic = envelope.Magic{'R', 'A', 'F', '1'}
