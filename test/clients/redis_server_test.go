@@ -146,7 +146,7 @@ func TestQueueFromRedisToCluster(t *testing.T) {
 		t.Fatal(err, a.Output())
 	}
 	cluster.Must(t, os.Mkdir(filepath.Join(dir, "saved"), 0o700))
-	cluster.Must(t, command("a", "mv", "dump.rdb.load dump.rdb ../saved").Run())
+	cluster.Must(t, command("a", "mv", "dump.rdb.load dump.rdb repld/redis-files ../saved").Run())
 	startMember("a", "redis-server"+options("a"))
 	awaitWaitingJobs("a", maxPendingJobs)
 	cluster.Must(t, command("a", "redis-cli", "-e -p "+port+" -a "+password+" FLUSHALL").Run())
