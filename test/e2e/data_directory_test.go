@@ -65,7 +65,10 @@ func TestDamagedEntriesOfShards(t *testing.T) {
 		if e.Level != datadir.OfShards || e.Damage == datadir.Nested {
 			continue
 		}
-		paths := []string{damageEntry(t, data, e), damageEntry(t, s.file("b", "data"), e)}
+		var paths []string
+		for _, node := range []string{"a", "b", "c"} { // any of them may become the active
+			paths = append(paths, damageEntry(t, s.file(node, "data"), e))
+		}
 		if e.Damage != datadir.Refused {
 			continue
 		}
@@ -79,7 +82,7 @@ func TestDamagedEntriesOfShards(t *testing.T) {
 			return nil
 		})
 		s.kill("a", "b", "c", "d")
-		cluster.Must(t, errors.Join(os.Remove(paths[0]), os.Remove(paths[1])))
+		cluster.Must(t, errors.Join(os.Remove(paths[0]), os.Remove(paths[1]), os.Remove(paths[2])))
 	}
 	s.startAll()
 	s.await("a", 0, "slots status", "")

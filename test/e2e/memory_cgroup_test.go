@@ -38,7 +38,7 @@ func TestSustainedWritesFitTheCgroup(t *testing.T) {
 				load.Go(func() error { return writeMixed(ctx, active.Redis().WithTimeout(time.Minute), seed) })
 			}
 			for ctx.Err() == nil {
-				c.shell(active, "replctl backup create --digest 2>/dev/null && replctl backup expire --keep 1 --grace 1s", 0)
+				c.shell(active, "replctl backup create --digest --note scheduled 2>/dev/null && replctl backup expire --keep 1 --grace 1s", 0)
 			}
 			cluster.Must(t, load.Wait())
 			c.shell(active, "replctl purge --force", 0)

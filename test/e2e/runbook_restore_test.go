@@ -131,7 +131,7 @@ func restoreWithoutMember(s *site) {
 	a.redis("DEL kept", "1")
 	kill(b)
 	a.find(a.expect(strings.TrimSuffix(restore, "--give-up b"), 5), "--give-up b")
-	a.expect(restore, 3)
+	a.do("replctl salvage give-up " + a.find(a.expect(restore, 3), `salvage apply (\S+)`))
 	a.mustServe()
 
 	kill(s.host("c"))

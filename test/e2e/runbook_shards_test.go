@@ -64,7 +64,7 @@ func restoreShard(s *site) {
 	before := time.Now().UTC().Format(time.RFC3339Nano)
 	a.asApplication("DEL b", "1")
 	out := a.do(a.find(a.do(page.next("10m", before)), `(?s)would give up.*\n  (replctl restore [^\n]*)`))
-	a.do(page.says("replctl salvage give-up NAME", "NAME", a.find(out, `salvage apply (\S+)`)))
+	a.do("replctl salvage give-up " + a.find(out, `salvage apply (\S+)`))
 	a.readKeys()
 
 	a.do("replctl init shop --add d=" + hostAddresses["d"])

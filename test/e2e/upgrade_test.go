@@ -47,7 +47,7 @@ func TestRollingUpgrade(t *testing.T) {
 	x.Start()
 	for _, n := range []*cluster.Node{a, x} {
 		cluster.Until(t, 30*time.Second, func() error {
-			if text, err := os.ReadFile(filepath.Join(c.Dir, n.Name+".log")); err != nil || !bytes.Contains(text, []byte("speaks protocol versions")) {
+			if text, err := os.ReadFile(filepath.Join(c.Dir, n.Name+".log")); err != nil || !bytes.Contains(text, []byte("is more than one release behind")) {
 				return fmt.Errorf("node %s does not say that the versions have nothing in common: %w", n.Name, err)
 			}
 			return nil
