@@ -112,7 +112,7 @@ func (a *Archiver) ensureOpen(ctx context.Context) (*archive.Archive, error) {
 	return a.open(ctx, !a.o.hasSeenFolder())
 }
 
-// open opens the archive anew. With create, it begins one if there is none.
+// open opens or reopens the archive. With create, it creates one if there is none.
 func (a *Archiver) open(ctx context.Context, create bool) (*archive.Archive, error) {
 	o := a.o.archiveOptions()
 	o.Create = create
@@ -137,8 +137,8 @@ func (a *Archiver) open(ctx context.Context, create bool) (*archive.Archive, err
 	return ar, nil
 }
 
-// forgetOpenLocked has the archive opened anew after an error that may mean another generation: a
-// restore may have replaced the history, or the generation may be gone.
+// forgetOpenLocked makes the next use reopen the archive, after an error that may mean another
+// generation: a restore may have replaced the history, or the generation may be gone.
 func (a *Archiver) forgetOpenLocked(err error) {
 	if errors.Is(err, archive.ErrForeign) || errors.Is(err, archive.ErrNotFound) {
 		a.mu.open = nil
