@@ -158,7 +158,7 @@ RUN :=
 unexport PKG RUN
 SELECTED = tools/test-selected.sh '$(subst ','\'',$(value RUN))' '$(PKG)'
 
-INTEGRATION_FLAGS := -timeout $(if $(NIGHTLY),4h,20m)
+INTEGRATION_FLAGS := -timeout $(if $(NIGHTLY),4h,20m) $(if $(SHORT),-short)
 E2E_FLAGS         := -p 3 -timeout $(if $(NIGHTLY),4h,$(if $(SHORT),45m,90m)) $(if $(SHORT),-short)
 RACE_FLAGS        := -race -short -timeout 1h
 
@@ -182,8 +182,9 @@ else
 test: ## tier 1: pure tests and whole clusters in simulated time; needs only Go (in each tier: PKG=./wal RUN=TestX)
 	GOGC=400 go test -short -vet=off -timeout 30m $(TESTFLAGS) ./internal/node $$($(LIST_TESTED))
 
+# Each tier names its longest package first, so that it does not end with one processor idle.
 test-integration: ## tier 2: real sockets and clocks, simulators, crashes, race detector, comparison with Redis
-	$(TESTRUN) -tier integration $(if $(SHORT),,-long) -times bin/times-integration.tsv -alone repld/internal/node ./... -- $(INTEGRATION_FLAGS)
+	$(TESTRUN) -tier integration $(if $(SHORT),,-long) -times bin/times-integration.tsv -alone repld/internal/node ./test/sim ./... -- $(INTEGRATION_FLAGS)
 	$(TESTRUN),integration -C tools/bench ./...
 	$(if $(SHORT),,$(MAKE) race RACE='$(RACE_CORE)')
 	$(MAKE) fuzz-seeded

@@ -28,7 +28,7 @@ import (
 // Faults: W8 (power-off of the active and of a standby under the examples)
 func TestExamplesSurvivePowerOff(t *testing.T) {
 	e := newExamples(t, harness.Init{Settings: cluster.WithSuspect(time.Second)})
-	for _, role := range []string{"active", "standby"} {
+	for _, role := range testenv.Size([]string{"active"}, []string{"active", "standby"}) {
 		e.survive(role, "power-off", (*cluster.Node).PowerOff).PowerOn()
 	}
 	// A library that reconnects at once gets the announcement of the new active in mid-search.

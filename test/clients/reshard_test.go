@@ -10,6 +10,7 @@ import (
 
 	"repld/test/support/cluster"
 	"repld/test/support/sharded"
+	"repld/test/support/testenv"
 )
 
 // TestReshard runs unmodified cluster clients and a job queue while two shards become three, and
@@ -31,7 +32,7 @@ func TestReshard(t *testing.T) {
 	clients.startQueue("BullMQ", npm(t, "bullmq.cjs", "both"))
 	clients.progress("the start")
 
-	for _, shards := range []int{3, 1} {
+	for _, shards := range testenv.Size([]int{3}, []int{3, 1}) {
 		step := fmt.Sprintf("%d to %d shards", len(old.Groups), shards)
 		next := old.StartTarget(shards)
 		next.MustReshard("start")

@@ -15,6 +15,9 @@ import (
 func TestConnections(t *testing.T) {
 	for _, k := range kinds {
 		t.Run(k.name, func(t *testing.T) {
+			if k.long {
+				testenv.Long(t)
+			}
 			t.Parallel()
 			d := deploy(t, k)
 			d.check(t, "replies", func(t *testing.T) { difftest.Run(t, d.dial, d.redis, d.options(1500)) })

@@ -44,19 +44,20 @@ type kind struct {
 	standby     bool   // the node is a standby, which forwards
 	agent       bool   // the listener is that of an agent, which reaches the nodes over TLS
 	clusterMode bool
+	long        bool // -short omits it, because other kinds cover its parts
 }
 
 var kinds = []kind{
 	{name: "socket", listener: socket},
-	{name: "tcp", listener: tcpPort},
-	{name: "tls1.2", listener: tcpPort, tls: tls.VersionTLS12},
+	{name: "tcp", listener: tcpPort, long: true},
+	{name: "tls1.2", listener: tcpPort, tls: tls.VersionTLS12, long: true},
 	{name: "tls1.3", listener: tcpPort, tls: tls.VersionTLS13},
 	{name: "standby-socket", listener: socket, standby: true},
 	{name: "standby-forward-tls1.3", listener: forwardPort, tls: tls.VersionTLS13, standby: true},
-	{name: "cluster-tcp", listener: tcpPort, clusterMode: true},
+	{name: "cluster-tcp", listener: tcpPort, clusterMode: true, long: true},
 	{name: "cluster-standby-socket", listener: socket, standby: true, clusterMode: true},
 	{name: "agent-socket", listener: socket, agent: true},
-	{name: "agent-tcp", listener: tcpPort, agent: true},
+	{name: "agent-tcp", listener: tcpPort, agent: true, long: true},
 }
 
 func (k kind) onStandby() bool { return k.standby }

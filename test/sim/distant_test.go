@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"repld/internal/operate/admin"
+	"repld/test/support/testenv"
 )
 
 // sites is a pair with a witness, at the given round trips from the active.
@@ -80,6 +81,7 @@ func TestPausesWithDistantVoters(t *testing.T) {
 					run()
 					return
 				}
+				testenv.Long(t)
 				checkMedian(t, median, run)
 			}
 			t.Run(fmt.Sprintf("%v,%v,%t,active", c.standby, c.witness, standbyLeads), func(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 // REPLD_SEEDS seeds starting at REPLD_FROM. REPLD_FOR=20m runs seeds for that long instead. Every
 // tenth seed has two groups.
 func TestOutages(t *testing.T) {
-	seeds, from := envNumber(t, "REPLD_SEEDS", 12), envNumber(t, "REPLD_FROM", 1)
+	seeds, from := envNumber(t, "REPLD_SEEDS", testenv.Size[uint64](4, 12)), envNumber(t, "REPLD_FROM", 1)
 	more := func(seed uint64) bool { return seed < from+seeds && !t.Failed() }
 	if text := os.Getenv("REPLD_FOR"); text != "" {
 		length, err := time.ParseDuration(text)

@@ -18,7 +18,7 @@ import (
 // and the other a large cache.
 func TestAgainstRedis(t *testing.T) {
 	c := newComparison(t)
-	eachSeed(t, testenv.Size[uint64](15, 60), func(seed uint64) {
+	eachSeed(t, testenv.Size[uint64](10, 60), func(seed uint64) {
 		w := newWorkload(rand.New(rand.NewPCG(seed, 0)), 0, databaseTemplates)
 		length := 400
 		if seed%4 == 1 {

@@ -43,7 +43,8 @@ var carelessLayouts = []simSettings{
 // CARELESS_SEED runs one seed, CARELESS_FOR=20m the following ones too; CARELESS_LOG=1 shows logs.
 // A seed fixes the operator's choices, but not the scheduling of goroutines.
 func TestCarelessOperator(t *testing.T) {
-	first, count := 0, len(carelessLayouts)
+	first := testenv.Size(5, 0) // the short form has the layouts with three data nodes
+	count := len(carelessLayouts) - first
 	chosen, err := strconv.Atoi(os.Getenv("CARELESS_SEED"))
 	if err == nil {
 		first, count = chosen, 1

@@ -3,7 +3,7 @@ package testenv
 import "testing"
 
 // Long skips a test under -short, unless NIGHTLY is set. A long test of the first tier runs with
-// the second, and a long end-to-end test in the full form of CI.
+// the second, and all long tests in the full form of CI.
 //
 // Call Long and [Size] in the Test function itself, where tools/testrun looks for them.
 func Long(t testing.TB) {
