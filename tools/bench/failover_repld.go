@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"time"
 
@@ -35,7 +36,7 @@ func startRepldTarget(o failoverOptions, m *machines) (failoverTarget, error) {
 		data["sync.shrink_after"] = o.shrinkAfter
 	}
 	if o.lease {
-		data["client.standby_lease"] = true
+		maps.Copy(data, standbyLeases(len(m.dataMachines()) == 2))
 	}
 	if len(m.dataMachines()) == 2 {
 		data["sync.policy"] = "shrink" // if one of two data nodes fails, no standby remains to ack

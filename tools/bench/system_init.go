@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"time"
 
+	"repld/internal/operate/admin"
 	"repld/test/support/cluster/harness"
 	"repld/test/support/freeport"
 )
@@ -16,22 +18,30 @@ func initSystems() (all []system) {
 	activeTLS := func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverTLS(u) }
 	activeSocket := func(a, _ *harness.Node, u harness.User) harness.Endpoint { return a.OverSocket(u) }
 	standbySocket := func(_, s *harness.Node, u harness.User) harness.Endpoint { return s.OverSocket(u) }
-	standbyLease := harness.Settings{"client.standby_lease": true}
 	for _, way := range []struct {
 		id, name string
 		endpoint func(active, standby *harness.Node, u harness.User) harness.Endpoint
 		settings harness.Settings
+		leased   bool // the standbys have leases for reads
 	}{
-		{"tls", "repld, TLS", activeTLS, nil},
-		{"tls-lease", "repld, TLS, reads: lease", activeTLS, harness.Settings{"client.reads": "lease"}},
-		{"socket", "repld, active's socket", activeSocket, nil},
-		{"standby", "repld, standby's socket", standbySocket, nil},
-		{"leased", "repld, standby's socket with a lease", standbySocket, standbyLease},
-		{"leased-socket", "repld, active's socket with a lease", activeSocket, standbyLease},
+		{id: "tls", name: "repld, TLS", endpoint: activeTLS},
+		{id: "tls-lease", name: "repld, TLS, reads: lease", endpoint: activeTLS,
+			settings: harness.Settings{"client.reads": "lease"}},
+		{id: "socket", name: "repld, active's socket", endpoint: activeSocket},
+		{id: "standby", name: "repld, standby's socket", endpoint: standbySocket},
+		{id: "leased", name: "repld, standby's socket with a lease", endpoint: standbySocket, leased: true},
+		{id: "leased-socket", name: "repld, active's socket with a lease", endpoint: activeSocket, leased: true},
 	} {
 		start := func(ctx context.Context, o options, dir string) (*deployment, error) {
 			run := &deployment{}
-			active, err := run.initialize(ctx, o, dir, way.settings)
+			settings := way.settings
+			if way.leased {
+				settings = standbyLeases(o.pair)
+			}
+			active, err := run.initialize(ctx, o, dir, settings)
+			if err == nil && way.leased {
+				err = awaitLease(ctx, run.standbyOf(active))
+			}
 			if err != nil {
 				return run, err
 			}
@@ -46,6 +56,27 @@ func initSystems() (all []system) {
 	}
 	agent := system{id: "agent", name: "repld, agent", types: true, gets: true, pipelines: true, start: startWithAgent}
 	return append(all, agent)
+}
+
+// standbyLeases returns the settings of docs/operating/standby-leases.md. Only a standby that every
+// write needs gets a lease.
+func standbyLeases(pair bool) harness.Settings {
+	s := harness.Settings{"client.standby_lease": true}
+	if !pair {
+		s["sync.k"], s["sync.policy"] = 2, "shrink"
+	}
+	return s
+}
+
+// awaitLease keeps a benchmark from measuring forwarded reads as local ones.
+func awaitLease(ctx context.Context, standby *harness.Node) error {
+	return harness.Until(ctx, time.Minute, func() error {
+		s, err := standby.Status(ctx)
+		if err == nil && s.StandbyLease.State != admin.StandbyLeaseValid {
+			err = fmt.Errorf("the lease of standby %s is %q", standby.Name, s.StandbyLease.State)
+		}
+		return err
+	})
 }
 
 // startWithAgent starts a cluster whose clients connect to an agent.
