@@ -161,6 +161,7 @@ func startOverwriters(b *testing.B, c *sharded.Cluster, keys int) *overwriters {
 					w.writes.Add(1)
 				} else if ctx.Err() == nil {
 					ws.failed.Add(1)
+					b.Logf("%s: a write failed: %v", time.Now().Format(time.TimeOnly), err)
 				}
 			}
 		})
