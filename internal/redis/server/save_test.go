@@ -12,7 +12,9 @@ import (
 // A backup job that was written for Redis must not take an old file for a new one (R33).
 func TestSaveFailsWhereItWritesNoFile(t *testing.T) {
 	s, path := startServer(t, Options{Backend: newFake(t)})
+	s.mu.Lock() // the race detector cannot see that the session starts later
 	s.started = s.started.Add(-time.Hour)
+	s.mu.Unlock()
 	p := dial(t, path)
 	for _, command := range []string{"SAVE", "BGSAVE", "BGSAVE SCHEDULE", "BGREWRITEAOF"} {
 		if got := p.do(command); !strings.HasPrefix(got, "-ERR") || !strings.Contains(got, "replctl backup") {

@@ -74,9 +74,8 @@ func (up *uploader) find() {
 func (up *uploader) submitChunk(ctx context.Context) conn.State {
 	s := up.s
 	s.clock.read()
-	s.submission.inFlight = true
-	s.submission.base = s.out.Len()
-	s.submission.evaluated, up.inFlight = false, true
+	s.submission.begin()
+	up.inFlight = true
 	s.srv.opts.Backend.Submit(ctx, up.writeChunk, s.submission.result.done)
 	return s.submission.settleIfDone()
 }
