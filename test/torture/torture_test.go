@@ -62,8 +62,8 @@ func replayCommand(t *testing.T, seed uint64) string {
 // runShort runs the short form of a scenario: one round of each of its faults. NIGHTLY=1 gives each
 // a minute.
 func runShort(t *testing.T, name string, inShort bool) {
-	// A scenario mostly waits. Beside clients at full speed, a node under strace stops answering.
-	if name != "half-broken" || os.Getenv("NIGHTLY") != "1" {
+	// A scenario mostly waits. On a busy machine, though, a node under strace stops answering.
+	if name != "half-broken" {
 		t.Parallel()
 	}
 	if testing.Short() && !inShort {
