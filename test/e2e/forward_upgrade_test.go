@@ -69,6 +69,7 @@ func TestUpgradeAndDowngradeUnderLoad(t *testing.T) {
 }
 
 // whilePublishing runs step while client publishes numbers, all of which must reach a subscriber.
+// Each is part of a write, because a lone PUBLISH can be lost as the active steps down (R25).
 func whilePublishing(t *testing.T, client *redis.Client, step func()) {
 	t.Helper()
 	subscriber := client.Subscribe(t.Context(), "numbers")
@@ -83,7 +84,10 @@ func whilePublishing(t *testing.T, client *redis.Client, step func()) {
 		n := 0
 		for tick := time.Tick(2 * time.Millisecond); !stop.Load(); n++ {
 			<-tick
-			if err := client.Publish(t.Context(), "numbers", n).Err(); err != nil {
+			tx := client.TxPipeline()
+			tx.Incr(t.Context(), "published")
+			tx.Publish(t.Context(), "numbers", n)
+			if _, err := tx.Exec(t.Context()); err != nil {
 				t.Errorf("publish %d: %v", n, err)
 				return
 			}
