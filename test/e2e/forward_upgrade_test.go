@@ -69,7 +69,7 @@ func TestUpgradeAndDowngradeUnderLoad(t *testing.T) {
 }
 
 // whilePublishing runs step while client publishes numbers, all of which must reach a subscriber.
-// Each is part of a write, because a lone PUBLISH can be lost as the active steps down (R25).
+// Each is part of a write, because an active of 0.9.0 can lose a lone PUBLISH in a switchover.
 func whilePublishing(t *testing.T, client *redis.Client, step func()) {
 	t.Helper()
 	subscriber := client.Subscribe(t.Context(), "numbers")
